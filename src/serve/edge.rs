@@ -15,8 +15,10 @@ use axum::{Extension, Router};
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use takt_cells::{FROM_CELL, ForwardedByCell};
+use takt_endpoints::responses::{ConsoleSettings, ReceiverPorts};
+use takt_endpoints::{Endpoint, RouteAccess, table};
 use takt_follower::FollowerHandle;
-use takt_gateway::Gateway;
+use takt_gateway::{EndpointRouter as _, Gateway};
 use takt_kit::{Clock, Freshness, Problem, Problems, SettingsFreshness, Tasks};
 use takt_lane::Lanes;
 use takt_query::{Executor, QuerierService};
@@ -319,16 +321,15 @@ pub(super) fn router(
         http = http.merge(admin.services.grafana_api_router(&admin.guard).layer(layer));
     }
     let grpc = grpc.layer(auth_layer.clone());
-    let http = http.merge(takt_console::router(takt_console::ReceiverPorts {
+    let http = http.merge(takt_console::router(ReceiverPorts {
         grpc_port: settings.receivers.grpc.port(),
         http_port: settings.receivers.http.port(),
         tls: settings.receivers.tls.is_some(),
     }));
-    let console = axum::Json(serde_json::json!({ "logsUrl": settings.console.logs_url }));
-    let http = http.route(
-        "/console/settings.json",
-        axum::routing::get(async || console),
-    );
+    let console = axum::Json(ConsoleSettings {
+        logs_url: settings.console.logs_url.clone(),
+    });
+    let http = http.endpoint(&table::CONSOLE_SETTINGS, async || console);
     let oauth = OAuthDiscovery::new(frontend, settings);
     let http = http.merge(oauth.router()).layer(auth_layer);
     let http = oauth.with_challenge(http);
@@ -380,9 +381,7 @@ async fn wait_until_change_applied(
     let decides = match AdminMethod::of_path(path) {
         Some(method) => method.mutates(),
         None => {
-            ["/admin/", "/adaptive-traces/"]
-                .iter()
-                .any(|base| path.starts_with(base))
+            Endpoint::find(path).is_some_and(|it| it.access == RouteAccess::ControlPlane)
                 && !request.method().is_safe()
         }
     };

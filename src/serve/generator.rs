@@ -6,11 +6,12 @@ use anyhow::Result;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 use axum::{Extension, Router};
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
+use takt_endpoints::table;
 use takt_follower::ViewHandle;
+use takt_gateway::EndpointRouter as _;
 use takt_generator::remote_write::{Queue, QueuedSamples, client_builder};
 use takt_generator::{Format, GeneratorDeps, Generators, Metrics};
 use takt_journal::{Appender, JournalEngine as _, LocalJournals, Topic};
@@ -127,7 +128,7 @@ pub(super) fn router(storage: &SpanStorage, settings: &Settings) -> Router {
     };
     let packed = CompressionLayer::new().quality(CompressionLevel::Fastest);
     Router::new()
-        .route("/metrics/tenants/{tenant}", get(scrape))
+        .endpoint(&table::TENANT_METRICS, scrape)
         .layer(packed)
         .with_state(page)
 }

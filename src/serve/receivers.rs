@@ -8,13 +8,13 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 use axum::{Extension, Json, Router};
 use http::header::CACHE_CONTROL;
 use takt_cells::CellRouter;
 use takt_distributor::Distributor;
+use takt_endpoints::table;
 use takt_follower::ViewHandle;
-use takt_gateway::{AuthMode, Gateway};
+use takt_gateway::{AuthMode, EndpointRouter as _, Gateway};
 use takt_http::Peer;
 use takt_kafka::Subscription;
 use takt_kit::Tasks;
@@ -102,8 +102,8 @@ impl ReceiverSockets {
 /// Makes the API ports reject spans that are sent to them by mistake, with an error that gives the receiver's URL. Also
 /// adds the route from which the console lists such requests.
 pub(super) fn with_wrong_port_rejection(api: Router, receiver: &Receiver) -> Router {
-    let list = get(list_wrong_port_requests).with_state(receiver.clone());
-    api.route("/console/misdirected.json", list)
+    let list = Router::new().endpoint(&table::CONSOLE_MISDIRECTED, list_wrong_port_requests);
+    api.merge(list.with_state::<()>(receiver.clone()))
         .layer(from_fn_with_state(
             receiver.clone(),
             reject_spans_on_api_port,

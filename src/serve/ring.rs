@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::{Html, IntoResponse as _, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use chrono::{DateTime, SecondsFormat};
 use http::header::ACCEPT;
-use http::{HeaderMap, StatusCode};
-use serde_json::{Value, json};
+use http::{HeaderMap, Method, StatusCode};
+use takt_endpoints::responses::{DownscaleStatus, PartitionOwners, PartitionRing};
+use takt_endpoints::table;
 use takt_follower::View;
+use takt_gateway::EndpointRouter as _;
 use takt_journal::bucket::PartitionRole;
 use takt_model::UnixNano;
 use takt_policy::shards::PartitionStatus;
@@ -29,28 +30,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 type NodeStateExtractor = State<Arc<KafkaNodeState>>;
 
 pub(super) fn router(roles: Arc<KafkaNodeState>) -> Router {
-    let by_hand = "partition states cannot be changed here, because the control plane manages them; set the number of partitions with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
-    let ring = get(ring_page).post(move || async move { (StatusCode::CONFLICT, by_hand) });
     let losses = super::losses::router(roles.losses.clone());
-    // Tempo's live stores use the first path, and its generators the second.
     let mut router = Router::new()
-        .route("/partition-ring", ring.clone())
-        .route("/partition/ring", ring);
+        .endpoint(&table::PARTITION_RING, ring_page)
+        .endpoint(&table::GENERATOR_RING, ring_page);
     if roles.has_role(ProcessRole::LiveStore) {
-        let partitions =
-            get(async |State(roles): NodeStateExtractor| Json(downscale_status(&roles)))
-                .post(async |State(roles): NodeStateExtractor| {
-                    handle_drain_request(&roles, true).await
-                })
-                .delete(async |State(roles): NodeStateExtractor| {
-                    handle_drain_request(&roles, false).await
-                });
-        let marker = get(get_downscale_marker)
-            .post(set_downscale_marker)
-            .delete(clear_downscale_marker);
         router = router
-            .route("/live-store/prepare-partition-downscale", partitions)
-            .route("/live-store/prepare-downscale", marker);
+            .endpoint(&table::PARTITION_DOWNSCALE, partition_downscale)
+            .endpoint(&table::DOWNSCALE_MARKER, downscale_marker);
     }
     losses.merge(router.with_state::<()>(roles))
 }
@@ -72,27 +59,62 @@ pub(super) fn format_time(at: UnixNano) -> String {
     at.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
-async fn ring_page(State(roles): NodeStateExtractor, headers: HeaderMap) -> Response {
+async fn ring_page(
+    State(roles): NodeStateExtractor,
+    method: Method,
+    headers: HeaderMap,
+) -> Response {
+    if method == Method::POST {
+        let text = "partition states cannot be changed here, because the control plane manages them; set the number of partitions with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
+        return (StatusCode::CONFLICT, text).into_response();
+    }
     let view = current_view(&roles);
     let mut rows = String::new();
     let partitions = view.partitions.iter().map(|partition| {
-        let (id, state, since) = (partition.number, partition_state_name(partition.status), format_time(partition.since));
+        let (id, state, since) = (
+            partition.number,
+            partition_state_name(partition.status),
+            format_time(partition.since),
+        );
         let holders = |are_heirs| {
-            let holders = partition.holders.iter().filter(|it| it.is_next_owner == are_heirs);
-            holders.map(|it| it.node.as_str()).collect::<Vec<_>>()
+            let holders = partition
+                .holders
+                .iter()
+                .filter(|it| it.is_next_owner == are_heirs);
+            holders.map(|it| it.node.clone()).collect::<Vec<_>>()
         };
         let (owners, heirs) = (holders(false), holders(true));
-        let [builder, sampler, generator] = PartitionRole::ALL.map(|duty| view.lease_holder(&duty.lease_name(id)));
-        let [of_builder, of_sampler, of_generator] = [&builder, &sampler, &generator].map(|it| it.clone().unwrap_or_default());
-        let cells = [id.to_string(), state.to_owned(), since.clone(), owners.join(", "), heirs.join(", "), of_builder, of_sampler, of_generator];
+        let [builder, sampler, generator] =
+            PartitionRole::ALL.map(|duty| view.lease_holder(&duty.lease_name(id)));
+        let [of_builder, of_sampler, of_generator] =
+            [&builder, &sampler, &generator].map(|it| it.clone().unwrap_or_default());
+        let cells = [
+            id.to_string(),
+            state.to_owned(),
+            since.clone(),
+            owners.join(", "),
+            heirs.join(", "),
+            of_builder,
+            of_sampler,
+            of_generator,
+        ];
         let cells = cells.map(|cell| cell.replace('&', "&amp;").replace('<', "&lt;"));
         let _never_fails = writeln!(rows, "<tr><td>{}</td></tr>", cells.join("</td><td>"));
-        json!({ "id": id, "state": state, "state_timestamp": since, "owner_ids": owners, "heir_ids": heirs, "builder_id": builder, "sampler_id": sampler, "generator_id": generator })
+        PartitionOwners {
+            builder_id: builder,
+            generator_id: generator,
+            heir_ids: heirs,
+            id,
+            owner_ids: owners,
+            sampler_id: sampler,
+            state,
+            state_timestamp: since,
+        }
     });
-    let partitions: Vec<Value> = partitions.collect();
+    let partitions: Vec<PartitionOwners> = partitions.collect();
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     if accepted.is_some_and(|accepted| accepted.contains("application/json")) {
-        return Json(json!({ "partitions": partitions })).into_response();
+        return Json(PartitionRing { partitions }).into_response();
     }
     let page = format!(
         "<!doctype html>\n<title>Partition ring</title>\n<h1>Partition ring</h1>\n<table border=\"1\" cellpadding=\"4\">\n\
@@ -121,9 +143,10 @@ fn draining_since(roles: &KafkaNodeState) -> Option<UnixNano> {
         .map(|it| it.since)
 }
 
-fn downscale_status(roles: &KafkaNodeState) -> Value {
+fn downscale_status(roles: &KafkaNodeState) -> DownscaleStatus {
     let timestamp = draining_since(roles).map_or(0, UnixNano::as_secs);
-    json!({ "timestamp": timestamp, "state": partition_state_name(min_partition_status(roles)) })
+    let state = partition_state_name(min_partition_status(roles));
+    DownscaleStatus { state, timestamp }
 }
 
 /// Guard that removes the drain request from this node's heartbeat when the guard is dropped. Otherwise heartbeats
@@ -153,6 +176,14 @@ fn reason_cannot_drain(roles: &KafkaNodeState) -> Option<&'static str> {
             )
         }
         PartitionStatus::Active | PartitionStatus::Inactive => None,
+    }
+}
+
+async fn partition_downscale(State(roles): NodeStateExtractor, method: Method) -> Response {
+    match method {
+        Method::POST => handle_drain_request(&roles, true).await,
+        Method::DELETE => handle_drain_request(&roles, false).await,
+        _ => Json(downscale_status(&roles)).into_response(),
     }
 }
 
@@ -190,23 +221,19 @@ async fn set_draining(roles: &KafkaNodeState, drain: bool) {
     }
 }
 
-async fn get_downscale_marker(State(roles): NodeStateExtractor) -> &'static str {
-    match roles.is_scaling_down.load(Ordering::Relaxed) {
-        true => "set\n",
-        false => "unset\n",
+async fn downscale_marker(State(roles): NodeStateExtractor, method: Method) -> Response {
+    match method {
+        Method::POST if min_partition_status(&roles) != PartitionStatus::Inactive => {
+            let text = "a partition of this live store still accepts spans; POST /live-store/prepare-partition-downscale first, and wait for `PartitionInactive`\n";
+            (StatusCode::CONFLICT, text).into_response()
+        }
+        Method::POST | Method::DELETE => {
+            roles
+                .is_scaling_down
+                .store(method == Method::POST, Ordering::Relaxed);
+            StatusCode::NO_CONTENT.into_response()
+        }
+        _ if roles.is_scaling_down.load(Ordering::Relaxed) => "set\n".into_response(),
+        _ => "unset\n".into_response(),
     }
-}
-
-async fn set_downscale_marker(State(roles): NodeStateExtractor) -> Response {
-    if min_partition_status(&roles) != PartitionStatus::Inactive {
-        let text = "a partition of this live store still accepts spans; POST /live-store/prepare-partition-downscale first, and wait for `PartitionInactive`\n";
-        return (StatusCode::CONFLICT, text).into_response();
-    }
-    roles.is_scaling_down.store(true, Ordering::Relaxed);
-    StatusCode::NO_CONTENT.into_response()
-}
-
-async fn clear_downscale_marker(State(roles): NodeStateExtractor) -> StatusCode {
-    roles.is_scaling_down.store(false, Ordering::Relaxed);
-    StatusCode::NO_CONTENT
 }

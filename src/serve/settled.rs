@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use http::StatusCode;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use takt_compact::PlannerProgress;
+use takt_endpoints::responses::Settled;
+use takt_endpoints::table;
 use takt_follower::{FirstViewGate, FollowerHandle};
+use takt_gateway::EndpointRouter as _;
 use takt_kit::Tasks;
 use takt_lane::Lane;
 use takt_log::LogHandle;
@@ -62,14 +64,6 @@ enum Work {
     Jobs,
 }
 
-/// The response. It names no tenant, because the caller may have access to none.
-#[derive(Debug, Serialize)]
-struct Outcome {
-    revision: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pending: Option<String>,
-}
-
 /// The components whose progress a request watches.
 #[derive(Clone)]
 struct Components {
@@ -98,7 +92,7 @@ pub(super) fn router(
         receivers: stages.receive.clone(),
     };
     Router::new()
-        .route("/status/settled", get(settled))
+        .endpoint(&table::SETTLED, settled)
         .with_state(components)
 }
 
@@ -131,7 +125,7 @@ async fn settled(
         Some(_) => StatusCode::SERVICE_UNAVAILABLE,
     };
     let revision = components.following.status().revision.0;
-    (status, Json(Outcome { revision, pending })).into_response()
+    (status, Json(Settled { revision, pending })).into_response()
 }
 
 /// The state of one request.

@@ -11,6 +11,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use http::Uri;
 use serde::{Deserialize, Serialize};
+use takt_endpoints::parameters::USAGE_SCOPE;
+use takt_endpoints::table::USAGE_METRICS;
 use takt_follower::ViewHandle;
 use takt_kit::Clock;
 use takt_peers::Peers;
@@ -107,7 +109,7 @@ async fn merge_cluster_usage(
 
 fn requests_cluster_usage(uri: &Uri) -> bool {
     let query = uri.query().unwrap_or_default();
-    uri.path() == "/usage_metrics" && Params::parse(query).get("scope") == Some("cluster")
+    uri.path() == USAGE_METRICS.path && Params::parse(query).get(USAGE_SCOPE) == Some("cluster")
 }
 
 /// Returns the comments of the first page, then all series, each with the label of its process.

@@ -11,13 +11,11 @@ use http::header::{CACHE_CONTROL, WWW_AUTHENTICATE};
 use http::uri::Authority;
 use http::{HeaderValue, StatusCode};
 use serde_json::json;
-use takt_gateway::AuthMode;
+use takt_endpoints::table::{MCP, OAUTH_METADATA};
+use takt_gateway::{AuthMode, EndpointRouter as _};
 use takt_query::Executor;
 
 use crate::config::Settings;
-
-/// The path of the metadata of the whole API. The metadata of one endpoint is at this path followed by the endpoint's.
-const METADATA_PATH: &str = "/.well-known/oauth-protected-resource";
 
 /// The scopes for an issuer that has none in the configuration. The console has the same default.
 const DEFAULT_SCOPES: [&str; 3] = ["openid", "profile", "email"];
@@ -42,7 +40,7 @@ struct SignInOptions {
 
 impl OAuthDiscovery {
     pub(super) fn new(executor: &Executor, settings: &Settings) -> Self {
-        let mcp_path = format!("{}/api/mcp", settings.gateway.prefix);
+        let mcp_path = format!("{}{}", settings.gateway.prefix, MCP.path);
         let clients = settings.control.auth.sign_in.iter();
         let scopes =
             clients.map(|(name, it)| (name.clone(), published_scopes(it.scope.as_deref())));
@@ -57,9 +55,9 @@ impl OAuthDiscovery {
 
     /// Returns the routes of the metadata.
     pub(super) fn router(&self) -> Router {
-        let mut router = Router::new().route(METADATA_PATH, get(serve_metadata));
+        let mut router = Router::new().endpoint(&OAUTH_METADATA, serve_metadata);
         if let Some(path) = &self.mcp_path {
-            router = router.route(&format!("{METADATA_PATH}{path}"), get(serve_metadata));
+            router = router.route(&metadata_path(path), get(serve_metadata));
         }
         router.with_state(self.clone())
     }
@@ -114,11 +112,15 @@ impl OAuthDiscovery {
         }
         let scope = self.sign_in_options()?.scopes.join(" ");
         let origin = self.origin(request)?;
-        let challenge = format!(
-            "Bearer resource_metadata=\"{origin}{METADATA_PATH}{path}\", scope=\"{scope}\""
-        );
+        let path = metadata_path(path);
+        let challenge = format!("Bearer resource_metadata=\"{origin}{path}\", scope=\"{scope}\"");
         HeaderValue::from_str(&challenge).ok()
     }
+}
+
+/// Returns the path of the metadata of the endpoint at `path`.
+fn metadata_path(path: &str) -> String {
+    format!("{}{path}", OAUTH_METADATA.path)
 }
 
 /// Returns the scopes that clients should request, from those that the console requests.
@@ -149,7 +151,7 @@ async fn serve_metadata(State(discovery): State<OAuthDiscovery>, request: Reques
         let text = "the request has no valid `Host` or `X-Forwarded-Host` header\n";
         return (StatusCode::BAD_REQUEST, text).into_response();
     };
-    let path = request.uri().path().trim_start_matches(METADATA_PATH);
+    let path = request.uri().path().trim_start_matches(OAUTH_METADATA.path);
     let metadata = json!({
         "resource": format!("{origin}{path}"),
         "resource_name": "Takt",

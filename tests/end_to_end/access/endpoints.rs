@@ -13,7 +13,13 @@ use super::{CLOSED, grant, revoke, status};
 use crate::{LIVE, UNBOUNDED, binary, directory, start};
 
 /// Paths that need no credentials.
-const PUBLIC_PATHS: [&str; 4] = ["/", "/ready", "/api/echo", "/api/status/buildinfo"];
+const PUBLIC_PATHS: [&str; 5] = [
+    "/",
+    "/ready",
+    "/api/echo",
+    "/api/openapi.json",
+    "/api/status/buildinfo",
+];
 const OTLP_EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 /// The secrets of tokens with different permissions.
@@ -165,7 +171,10 @@ async fn the_status_page_lists_every_query_route() {
         .filter(|path| path.starts_with("/api/") && *path != "/api/sampling")
         .filter(|path| !listed.lines().any(|line| line == *path))
         .collect();
-    assert!(missing.is_empty(), "add {missing:?} to `ROUTES`");
+    assert!(
+        missing.is_empty(),
+        "give {missing:?} a label in the table of endpoints"
+    );
 }
 
 #[tokio::test]

@@ -5,10 +5,9 @@
 
 use std::io::Read as _;
 
-use axum::Router;
 use axum::extract::Path;
 use axum::response::{IntoResponse as _, Redirect, Response};
-use axum::routing::get;
+use axum::{Json, Router};
 use flate2::read::GzDecoder;
 use http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
@@ -16,6 +15,9 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, StatusCode};
 use rust_embed::{Embed, EmbeddedFile};
+use takt_endpoints::responses::ReceiverPorts;
+use takt_endpoints::table;
+use takt_gateway::EndpointRouter as _;
 
 // Declares `Files`, the embedded files of the console. Text files are stored as `NAME.gz`.
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
@@ -25,14 +27,6 @@ include!(concat!(env!("OUT_DIR"), "/files.rs"));
 const CSP: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 const NO_CONSOLE_PAGE: &str = "<!doctype html><title>Takt</title><p>This program was built without its console. Install Node 26 or newer, then run <code>make run</code> or <code>cargo install</code> again.\n";
 
-/// The receivers' ports and TLS setting, which the console shows in its instructions for sending spans.
-#[derive(Debug, Clone, Copy)]
-pub struct ReceiverPorts {
-    pub grpc_port: u16,
-    pub http_port: u16,
-    pub tls: bool,
-}
-
 /// Returns whether this binary contains the console.
 #[must_use]
 pub fn is_included() -> bool {
@@ -41,26 +35,18 @@ pub fn is_included() -> bool {
 
 /// Returns the routes that serve the console under `/console/`.
 pub fn router(receivers: ReceiverPorts) -> Router {
-    let ReceiverPorts {
-        grpc_port,
-        http_port,
-        tls,
-    } = receivers;
-    let body = format!(r#"{{"grpcPort":{grpc_port},"httpPort":{http_port},"tls":{tls}}}"#);
-    let json = [
-        (CONTENT_TYPE, "application/json"),
-        (CACHE_CONTROL, "no-cache"),
-    ];
+    let ports = move || async move { ([(CACHE_CONTROL, "no-cache")], Json(receivers)) };
     Router::new()
-        .route("/console/receivers.json", get(async move || (json, body)))
-        .route("/console", get(async || Redirect::permanent("/console/")))
-        .route(
-            "/console/",
-            get(async |headers: HeaderMap| serve_index(&headers)),
-        )
-        .route(
-            "/console/{*path}",
-            get(async |Path(path): Path<String>, headers: HeaderMap| serve_path(&path, &headers)),
+        .endpoint(&table::CONSOLE_RECEIVERS, ports)
+        .endpoint(&table::CONSOLE_REDIRECT, async || {
+            Redirect::permanent("/console/")
+        })
+        .endpoint(&table::CONSOLE_INDEX, async |headers: HeaderMap| {
+            serve_index(&headers)
+        })
+        .endpoint(
+            &table::CONSOLE_FILE,
+            async |Path(path): Path<String>, headers: HeaderMap| serve_path(&path, &headers),
         )
 }
 

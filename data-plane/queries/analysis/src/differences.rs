@@ -9,7 +9,8 @@ mod estimate;
 mod rank;
 mod sample;
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TimeRange};
 use takt_query::scan::{SpanComparisonQuery, SpanComparisonRun};
 use takt_query::work::QueryHandle;
@@ -32,36 +33,36 @@ pub struct DifferencesRequest {
 }
 
 /// The properties that are more frequent in the selection than in the baseline, with the largest difference first.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AttributeDifferences {
-    differences: Vec<AttributeDifference>,
-    selection_spans: f64,
-    baseline_spans: f64,
+    pub differences: Vec<AttributeDifference>,
+    pub selection_spans: f64,
+    pub baseline_spans: f64,
     /// The size of the sample. Absent if all spans were read.
     #[serde(skip_serializing_if = "Option::is_none")]
-    sample: Option<SampleSize>,
+    pub sample: Option<SampleSize>,
 }
 
 /// The number of spans that were read from blocks, and the estimated number in all row groups that could have been
 /// read. Neither number includes recent spans, which are always read.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct SampleSize {
-    spans: u64,
-    total_spans: u64,
+pub struct SampleSize {
+    pub spans: u64,
+    pub total_spans: u64,
 }
 
 /// A property that is more frequent in the selection than in the baseline.
-#[derive(Debug, Clone, Serialize)]
-struct AttributeDifference {
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AttributeDifference {
     #[serde(flatten)]
-    property: condition::SpanProperty,
-    selection: estimate::FractionWithInterval,
-    baseline: estimate::FractionWithInterval,
+    pub property: condition::SpanProperty,
+    pub selection: estimate::FractionWithInterval,
+    pub baseline: estimate::FractionWithInterval,
     /// Other properties that have exactly the same counts, and therefore almost certainly the same spans.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    equivalent: Vec<condition::SpanProperty>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub equivalent: Vec<condition::SpanProperty>,
 }
 
 /// Ranks the attribute values that are more frequent in the selection than in the other spans.

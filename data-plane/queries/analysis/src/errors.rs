@@ -5,17 +5,18 @@ mod variants;
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_model::TenantId;
 use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use takt_trace::services::ErrorDescription;
 
-use crate::status_and_message;
 use crate::timeline::{
     FailureSeries, Series, ServicePart, StepCounts, Steps, Timeline, TimelineRequest,
     analyze_timeline,
 };
+use crate::{ReportStatus, status_and_message};
 use variants::{GroupOutline, have_earlier_variants};
 
 /// The time before the requested range that shows whether an error is new.
@@ -28,47 +29,47 @@ const MIN_MISSED_FAILURES: f64 = 3.0;
 const MIN_NEW_FAILURES: f64 = 3.0;
 
 /// The response of `/api/errors`. Times are Unix seconds.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ErrorReport {
-    start: u64,
-    end: u64,
-    step_seconds: u64,
-    groups: Vec<ErrorGroup>,
+    pub start: u64,
+    pub end: u64,
+    pub step_seconds: u64,
+    pub groups: Vec<ErrorGroup>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    omitted_groups: Option<usize>,
-    status: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    message: String,
+    pub omitted_groups: Option<usize>,
+    pub status: ReportStatus,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct ErrorGroup {
-    service: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    namespace: String,
-    r#type: String,
-    message: String,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    frames: Vec<String>,
+pub struct ErrorGroup {
+    pub service: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    pub r#type: String,
+    pub message: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub frames: Vec<String>,
     /// The types of the exceptions in which this cause was reported.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    wrappers: Vec<String>,
-    count: f64,
-    is_new: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wrappers: Vec<String>,
+    pub count: f64,
+    pub is_new: bool,
     /// The start of the first step with a failure, and the end of the last one.
-    first_seen: u64,
-    last_seen: u64,
-    trend: Vec<f64>,
-    versions: Vec<NamedCount>,
-    operations: Vec<NamedCount>,
+    pub first_seen: u64,
+    pub last_seen: u64,
+    pub trend: Vec<f64>,
+    pub versions: Vec<NamedCount>,
+    pub operations: Vec<NamedCount>,
 }
 
-#[derive(Debug, Serialize)]
-struct NamedCount {
-    name: String,
-    count: f64,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct NamedCount {
+    pub name: String,
+    pub count: f64,
 }
 
 /// Groups the failures of a time range. New groups come first, and then the most frequent ones.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
 use futures::future::try_join;
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TraceId};
 use takt_query::request::TraceLookupRequest;
 use takt_query::{QueryError, QueryResponse, RequestContext, find_trace};
@@ -13,6 +14,7 @@ use takt_trace_view::analysis::TraceAnalysis;
 use takt_trace_view::slowdown::{self, TraceLatencyProfile};
 use takt_trace_view::span_tree::TimedSpan;
 
+use crate::ReportStatus;
 use crate::sample::{SampleLimits, TraceSampler, TraceSetQuery, TraceSummary};
 
 /// Memory to reserve for the decoded spans, their tree and the result, as a multiple of the trace's encoded size.
@@ -57,21 +59,22 @@ impl TraceSummary for TraceLatencyProfile {
 }
 
 /// A result with a status and a message that tell the client if the result is partial.
-#[derive(Serialize)]
-struct ResultWithPartialStatus<T> {
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "{T}Response")]
+pub struct ResultWithPartialStatus<T> {
     #[serde(flatten)]
-    result: T,
+    pub result: T,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<&'static str>,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    message: String,
+    pub status: Option<ReportStatus>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
 }
 
 /// Encodes a result as JSON. `missing` lists the reasons why it is partial.
 fn encode(result: impl Serialize, missing: &[String]) -> Result<Vec<u8>, QueryError> {
     let document = ResultWithPartialStatus {
         result,
-        status: (!missing.is_empty()).then_some("PARTIAL"),
+        status: (!missing.is_empty()).then_some(ReportStatus::Partial),
         message: missing.join("; "),
     };
     serde_json::to_vec(&document).map_err(|error| {

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_attribute_rules::{Change, Rewriter};
 use takt_model::attribute_rules::{
     AttributeRule, AttributeRules, MAX_COMBINED_RULES, SensitiveValue,
@@ -93,7 +94,7 @@ fn parse_rules(text: &str) -> Result<AttributeRules, String> {
     Ok(AttributeRules::combined(validated))
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct RulePreview {
     /// The number of traces that were checked.
     pub traces: usize,
@@ -103,7 +104,7 @@ pub struct RulePreview {
 }
 
 /// The number of changed values of one key, and an excerpt of the first of them.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct KeyChanges {
     pub values: u64,
     pub trace: String,

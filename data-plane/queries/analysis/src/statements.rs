@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TimeRange, semconv};
 use takt_query::scan::{ReportContent, ServiceSelection};
 use takt_query::{QueryError, QueryResponse, RequestContext};
@@ -13,8 +14,8 @@ use crate::measurements::{
     Measurement, MeasurementGroup, SearchedService, WorkKind, search_for, weighted_quantile,
 };
 use crate::sample::{SampleLimits, TraceSampler, TraceSetQuery};
-use crate::status_and_message;
 use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
+use crate::{ReportStatus, status_and_message};
 
 const SAMPLE: SampleLimits = SampleLimits {
     traces: 500,
@@ -23,28 +24,28 @@ const SAMPLE: SampleLimits = SampleLimits {
 const MAX_STATEMENTS: usize = 20;
 
 /// The response of `/api/statements`.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StatementReport {
-    statements: Vec<StatementStats>,
-    sampled_traces: usize,
-    status: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    message: String,
+    pub statements: Vec<StatementStats>,
+    pub sampled_traces: usize,
+    pub status: ReportStatus,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct StatementStats {
-    database: String,
-    statement: String,
-    calls: f64,
-    errors: f64,
-    total_seconds: f64,
-    mean_seconds: f64,
-    p95_seconds: f64,
+pub struct StatementStats {
+    pub database: String,
+    pub statement: String,
+    pub calls: f64,
+    pub errors: f64,
+    pub total_seconds: f64,
+    pub mean_seconds: f64,
+    pub p95_seconds: f64,
     /// The trace with the slowest sampled call.
-    example: String,
+    pub example: String,
 }
 
 /// Lists the statements that take the most time in total.

@@ -12,6 +12,10 @@ use serde::ser::Error as _;
 use serde_json::{Error, Serializer};
 use takt_wire::tempopb;
 
+pub(crate) static CONTRACT: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    DescriptorPool::decode(takt_wire::DESCRIPTORS).expect("the contract describes itself")
+});
+
 /// A protobuf message type with its fully qualified name. The name is used to look up the type's descriptor.
 pub(crate) trait NamedMessage: Message + Serialize {
     const NAME: &'static str;
@@ -72,9 +76,6 @@ pub(crate) fn to_json<T: NamedMessage>(message: &T) -> Result<Vec<u8>, Error> {
 }
 
 fn encode_via_reflection<T: NamedMessage>(message: &T) -> Result<Vec<u8>, Error> {
-    static CONTRACT: LazyLock<DescriptorPool> = LazyLock::new(|| {
-        DescriptorPool::decode(takt_wire::DESCRIPTORS).expect("the contract describes itself")
-    });
     let described = CONTRACT.get_message_by_name(T::NAME);
     let described = described.ok_or_else(|| {
         Error::custom("the message type is missing from the protobuf descriptors")

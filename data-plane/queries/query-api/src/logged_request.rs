@@ -1,61 +1,29 @@
 //! Describes requests for the query log, and logs those that are rejected before they have tenants.
 
 use http::{HeaderMap, Uri};
+use takt_endpoints::{Endpoint, Parameter, ParameterKind, table};
 use takt_kit::ReadCaller;
 use takt_model::TenantId;
 use takt_query::{Executor, QueryError, ReadApi, ReadRequest, RequestContext};
 
 use crate::params::{Params, decode_path_segment};
-use crate::request::logfmt;
+use crate::request::{diff, logfmt};
 use crate::tenancy;
-
-/// A part of a path that is a value, and so is logged and masked as a parameter.
-struct PathParameter {
-    /// The text before the value.
-    after: &'static str,
-    /// The text that may follow the value.
-    before: &'static str,
-    name: &'static str,
-}
-
-const PATH_PARAMETERS: [PathParameter; 4] = [
-    PathParameter {
-        after: "/search/tag/",
-        before: "/values",
-        name: "tag",
-    },
-    PathParameter {
-        after: "/traces/",
-        before: "/analysis",
-        name: "traceId",
-    },
-    PathParameter {
-        after: "/sampling/explain/",
-        before: "",
-        name: "traceId",
-    },
-    PathParameter {
-        after: "/sampling/restore/",
-        before: "",
-        name: "traceId",
-    },
-];
-
-const DIFF_PATH: &str = "/api/v2/traces/diff";
 
 /// Describes a request by its path, without the API prefix, and its parameters.
 pub(crate) fn describe_request(path: &str, params: &Params) -> ReadRequest {
     let mut request = describe_path(path);
     for (name, value) in params.iter() {
-        match (name, logfmt_pairs(name, value)) {
-            // A page token can encode a trace ID, and a previewed rule a value to be erased.
-            ("page" | "rules", _) => {}
-            (_, Some(tags)) => {
+        if Parameter::kind_in_queries(name) == Some(ParameterKind::Opaque) {
+            continue;
+        }
+        match logfmt_pairs(name, value) {
+            Some(tags) => {
                 for (key, value) in tags {
                     request = request.with_parameter(&format!("tags.{key}"), value);
                 }
             }
-            (_, None) => request = request.with_parameter(name, value),
+            None => request = request.with_parameter(name, value),
         }
     }
     request
@@ -65,20 +33,23 @@ fn logfmt_pairs(name: &str, value: &str) -> Option<Vec<(String, String)>> {
     (name == "tags").then(|| logfmt::parse(value).ok())?
 }
 
+/// Describes a path. A value in it is logged, and so masked, as a parameter.
 fn describe_path(path: &str) -> ReadRequest {
-    let with_parameter = |parameter: &PathParameter| {
-        let (start, rest) = path.split_once(parameter.after)?;
-        let value = rest.strip_suffix(parameter.before).unwrap_or(rest);
-        let end = &rest[value.len()..];
-
-        let route = format!("{start}{}{{{}}}{end}", parameter.after, parameter.name);
+    if let Some(endpoint) = Endpoint::find(path)
+        && let Some(parameter) = endpoint.path_parameter
+        && let Some(value) = endpoint.path_value(path)
+    {
         let value = decode_path_segment(value).unwrap_or_else(|| value.to_owned());
-        Some(ReadRequest::new(&route).with_parameter(parameter.name, value))
-    };
-    let described = PATH_PARAMETERS.iter().find_map(with_parameter);
-    described
-        .filter(|_| path != DIFF_PATH)
-        .unwrap_or_else(|| ReadRequest::new(path))
+        return ReadRequest::new(&endpoint.template()).with_parameter(parameter.name, value);
+    }
+    ReadRequest::new(path)
+}
+
+/// Returns the trace IDs that the body of a request names, with commas between them.
+pub(crate) fn trace_ids_in_body(endpoint: &Endpoint, body: &[u8]) -> Option<String> {
+    let is_diff = endpoint.name == table::TRACE_DIFF.name;
+    let request = is_diff.then(|| diff::parse(body))?.ok()?;
+    Some(format!("{},{}", request.base.id, request.compare.id))
 }
 
 /// Returns the tenants of a request. If they are rejected, logs the read that `describe` returns.

@@ -29,6 +29,7 @@ use rmcp::transport::streamable_http_server::session::never::NeverSessionManager
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
 use serde_json::json;
 use serde_json::value::RawValue;
+use takt_endpoints::table::MCP;
 use takt_model::TenantId;
 use takt_query::work::QueryHandle;
 use takt_query::{
@@ -58,8 +59,7 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
     }
     let headers = request.headers();
     let caller = context_for_api(executor, request.extensions(), ReadApi::Mcp);
-    let tenants = match tenants_or_log_rejection(&caller, headers, || ReadRequest::new("/api/mcp"))
-    {
+    let tenants = match tenants_or_log_rejection(&caller, headers, || ReadRequest::new(MCP.path)) {
         Ok(tenants) => tenants,
         Err(failure) => return response::from_error(&failure),
     };
@@ -71,7 +71,7 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
         tenants,
         tenant: headers.get(tenancy::HEADER).cloned(),
         caller,
-        api: paths::query_routes().with_state(state.clone()),
+        api: paths::query_router().with_state(state.clone()),
         state,
     };
     // The server checks `Host` and `Origin` for all routes (ADR 44).

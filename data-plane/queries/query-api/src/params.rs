@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use chrono::DateTime;
 use percent_encoding::percent_decode_str;
+use takt_endpoints::Parameter;
 use takt_model::{TimeRange, UnixNano, parse_duration};
 use takt_query::InvalidRequest;
 
@@ -24,10 +25,10 @@ impl Params {
         Self(decoded.collect())
     }
 
-    /// Returns the first value of `name`, or `None` if it is absent or empty.
+    /// Returns the first value of `parameter`, or `None` if it is absent or empty.
     #[must_use]
-    pub fn get(&self, name: &str) -> Option<&str> {
-        let (_, value) = self.iter().find(|(known, _)| *known == name)?;
+    pub fn get(&self, parameter: Parameter) -> Option<&str> {
+        let (_, value) = self.iter().find(|(known, _)| *known == parameter.name)?;
         (!value.is_empty()).then_some(value)
     }
 
@@ -38,41 +39,44 @@ impl Params {
             .map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// Parses the parameter `name` as an integer.
-    pub(crate) fn get_i64(&self, name: &'static str) -> Result<Option<i64>, InvalidRequest> {
-        let Some(text) = self.get(name) else {
+    /// Parses `parameter` as an integer.
+    pub(crate) fn get_i64(&self, parameter: Parameter) -> Result<Option<i64>, InvalidRequest> {
+        let Some(text) = self.get(parameter) else {
             return Ok(None);
         };
         let number = text.parse().map_err(|_| {
-            InvalidRequest::parameter(name, format!("`{text}` is not a whole number"))
+            InvalidRequest::parameter(parameter.name, format!("`{text}` is not a whole number"))
         })?;
         Ok(Some(number))
     }
 
-    /// Parses the parameter `name` as an integer from 0 to `u32::MAX`.
-    pub(crate) fn get_u32(&self, name: &'static str) -> Result<Option<u32>, InvalidRequest> {
-        self.get_u32_in_range(name, 0..=u32::MAX)
+    /// Parses `parameter` as an integer from 0 to `u32::MAX`.
+    pub(crate) fn get_u32(&self, parameter: Parameter) -> Result<Option<u32>, InvalidRequest> {
+        self.get_u32_in_range(parameter, 0..=u32::MAX)
     }
 
-    /// Parses the parameter `name` as an integer that must be in `range`.
+    /// Parses `parameter` as an integer that must be in `range`.
     pub(crate) fn get_u32_in_range(
         &self,
-        name: &'static str,
+        parameter: Parameter,
         range: RangeInclusive<u32>,
     ) -> Result<Option<u32>, InvalidRequest> {
-        let Some(number) = self.get_i64(name)? else {
+        let Some(number) = self.get_i64(parameter)? else {
             return Ok(None);
         };
         let count = u32::try_from(number).ok().filter(|it| range.contains(it));
         count.map(Some).ok_or_else(|| {
             let (min, max) = range.into_inner();
-            InvalidRequest::parameter(name, format!("`{number}` is not between {min} and {max}"))
+            InvalidRequest::parameter(
+                parameter.name,
+                format!("`{number}` is not between {min} and {max}"),
+            )
         })
     }
 
-    /// Parses the parameter `name` as a boolean, in the spellings of Go's `ParseBool`. Fails with the invalid value.
-    pub(crate) fn get_bool(&self, name: &str) -> Result<Option<bool>, &str> {
-        match self.get(name) {
+    /// Parses `parameter` as a boolean, in the spellings of Go's `ParseBool`. Fails with the invalid value.
+    pub(crate) fn get_bool(&self, parameter: Parameter) -> Result<Option<bool>, &str> {
+        match self.get(parameter) {
             None => Ok(None),
             Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(Some(true)),
             Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(Some(false)),
@@ -80,13 +84,15 @@ impl Params {
         }
     }
 
-    /// Parses a time range from the parameters named `start` and `end`. Both or neither must be set.
+    /// Parses a time range from the parameters `start` and `end`. Both or neither must be set.
     pub(crate) fn time_range(
         &self,
-        start: &'static str,
-        end: &'static str,
+        start: Parameter,
+        end: Parameter,
     ) -> Result<Option<TimeRange>, InvalidRequest> {
-        match (self.timestamp(start)?, self.timestamp(end)?) {
+        let times = (self.timestamp(start)?, self.timestamp(end)?);
+        let (start, end) = (start.name, end.name);
+        match times {
             (None, None) => Ok(None),
             (Some(start), Some(end)) if start < end => Ok(Some(TimeRange { start, end })),
             (Some(_), Some(_)) => Err(InvalidRequest::message(format!(
@@ -98,24 +104,30 @@ impl Params {
         }
     }
 
-    /// Parses the parameter `name` as a duration in Go's or Prometheus' syntax.
-    pub(crate) fn duration(&self, name: &'static str) -> Result<Option<Duration>, InvalidRequest> {
-        let Some(text) = self.get(name) else {
+    /// Parses `parameter` as a duration in Go's or Prometheus' syntax.
+    pub(crate) fn duration(
+        &self,
+        parameter: Parameter,
+    ) -> Result<Option<Duration>, InvalidRequest> {
+        let Some(text) = self.get(parameter) else {
             return Ok(None);
         };
         parse_duration(text)
             .map(Some)
-            .map_err(|error| InvalidRequest::parameter(name, error.to_string()))
+            .map_err(|error| InvalidRequest::parameter(parameter.name, error.to_string()))
     }
 
     /// Reads a Unix time or an RFC 3339 time. Zero counts as absent.
-    pub(crate) fn timestamp(&self, name: &'static str) -> Result<Option<UnixNano>, InvalidRequest> {
-        let Some(text) = self.get(name) else {
+    pub(crate) fn timestamp(
+        &self,
+        parameter: Parameter,
+    ) -> Result<Option<UnixNano>, InvalidRequest> {
+        let Some(text) = self.get(parameter) else {
             return Ok(None);
         };
         let moment = parse_timestamp(text).ok_or_else(|| {
             InvalidRequest::parameter(
-                name,
+                parameter.name,
                 format!(
                     "`{text}` is not a Unix timestamp (seconds, milliseconds, microseconds or nanoseconds) or an RFC 3339 time"
                 ),
@@ -181,14 +193,16 @@ pub(crate) fn decode_path_segment(text: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use takt_endpoints::parameters::{LIMIT, MODE, PAGE, Q, START};
+
     use super::*;
 
     #[test]
     fn pairs_decode_and_the_first_one_wins() {
-        let params = Params::parse("q=%7B+.a+%3D+%22x%2By%22+%7D&q=second&empty=&bad=%zz&flag");
-        assert_eq!(params.get("q"), Some(r#"{ .a = "x+y" }"#));
+        let params = Params::parse("q=%7B+.a+%3D+%22x%2By%22+%7D&q=second&limit=&mode=%zz&page");
+        assert_eq!(params.get(Q), Some(r#"{ .a = "x+y" }"#));
         assert_eq!(
-            (params.get("empty"), params.get("bad"), params.get("flag")),
+            (params.get(LIMIT), params.get(MODE), params.get(PAGE)),
             (None, Some("%zz"), None)
         );
     }
@@ -213,17 +227,17 @@ mod tests {
             "2023-11-14T23:13:20.5%2B01:00",
         ] {
             let params = Params::parse(&format!("start={text}"));
-            assert_eq!(params.timestamp("start"), Ok(Some(second)), "{text}");
+            assert_eq!(params.timestamp(START), Ok(Some(second)), "{text}");
         }
         assert_eq!(
-            Params::parse("start=1700000000").timestamp("start"),
+            Params::parse("start=1700000000").timestamp(START),
             Ok(Some(UnixNano::from_secs(1_700_000_000)))
         );
-        assert_eq!(Params::parse("start=0").timestamp("start"), Ok(None));
-        assert!(Params::parse("start=-5").timestamp("start").is_err());
+        assert_eq!(Params::parse("start=0").timestamp(START), Ok(None));
+        assert!(Params::parse("start=-5").timestamp(START).is_err());
         assert_eq!(
             Params::parse("start=soon")
-                .timestamp("start")
+                .timestamp(START)
                 .unwrap_err()
                 .to_string(),
             "invalid start: `soon` is not a Unix timestamp (seconds, milliseconds, microseconds or nanoseconds) or an RFC 3339 time"

@@ -10,6 +10,7 @@ pub(crate) mod tags;
 pub(crate) mod time;
 pub(crate) mod trace;
 
+use takt_endpoints::parameters::{Q, QUERY};
 use takt_query::InvalidRequest;
 
 use crate::params::Params;
@@ -19,7 +20,7 @@ pub(crate) fn query_text(
     params: &Params,
     max_bytes: usize,
 ) -> Result<Option<&str>, InvalidRequest> {
-    check_query_length(params.get("q").or_else(|| params.get("query")), max_bytes)
+    check_query_length(params.get(Q).or_else(|| params.get(QUERY)), max_bytes)
 }
 
 /// Returns the query `text` unchanged. Fails if it is longer than `max_bytes`.

@@ -9,6 +9,7 @@ mod expiry;
 mod rules;
 
 use takt_attribute_rules::{MASKED_VALUE, ValueSubject};
+use takt_endpoints::{Parameter, ParameterKind};
 use takt_model::semconv;
 use takt_traceql::{Field, FieldKind, Intrinsic, QueryLiteral, find_literals, parse, parse_tag};
 
@@ -25,24 +26,6 @@ const SERVICE_NAME: ValueSubject<'static> = ValueSubject::Attribute("service.nam
 
 /// Replaces an error message. A message can quote a part of a value, which no rule would match.
 const HIDDEN_MESSAGE: &str = "the message is hidden, because it may quote a masked value";
-
-/// The parameters whose values are queries.
-const QUERY_PARAMETERS: [&str; 5] = ["q", "query", "baselineQ", "selection", "tags"];
-/// The parameters whose values are times, durations or limits.
-const NUMERIC_PARAMETERS: [&str; 12] = [
-    "start",
-    "end",
-    "since",
-    "step",
-    "limit",
-    "spss",
-    "minDuration",
-    "maxDuration",
-    "baselineStart",
-    "baselineEnd",
-    "selectionStart",
-    "selectionEnd",
-];
 
 /// Decides which values to replace.
 trait ValueMask {
@@ -100,7 +83,11 @@ fn mask_whole_entry(entry: &mut QueryLogEntry) -> bool {
 
 fn is_time_or_limit(name: &str, value: &str) -> bool {
     let is_numeric = |it: char| it.is_ascii_digit() || ".:+-TZnusmhdw".contains(it);
-    NUMERIC_PARAMETERS.contains(&name) && value.chars().all(is_numeric)
+    let kind = Parameter::kind_in_queries(name);
+    matches!(
+        kind,
+        Some(ParameterKind::Time | ParameterKind::Duration | ParameterKind::Limit)
+    ) && value.chars().all(is_numeric)
 }
 
 /// Sets `text` to the replacement, if there is one. Returns whether it has changed.
@@ -264,30 +251,33 @@ fn subject_of(field: &Field) -> ValueSubject<'_> {
     }
 }
 
+/// Masks a parameter according to the kind that the table of endpoints gives it.
 fn mask_parameter(name: &str, value: &mut String, mask: &impl ValueMask) -> bool {
-    if QUERY_PARAMETERS.contains(&name) {
-        return mask_query(value, mask);
-    }
-    if is_time_or_limit(name, value) {
-        return false;
-    }
-
-    // This names the field whose values are read, and is no value itself.
-    if name == "tag" {
-        let masked = mask.mask_structure(value);
-        return masked.map(|masked| *value = masked).is_some();
+    match Parameter::kind_in_queries(name) {
+        Some(ParameterKind::Query) => return mask_query(value, mask),
+        // This names the field whose values are read, and is no value itself.
+        Some(ParameterKind::FieldName) => {
+            let masked = mask.mask_structure(value);
+            return masked.map(|masked| *value = masked).is_some();
+        }
+        _ if is_time_or_limit(name, value) => return false,
+        _ => {}
     }
 
     // Old clients send attributes as parameters, with or without `tags`.
     let key = name.strip_prefix("tags.").unwrap_or(name);
     let mut subjects = vec![ValueSubject::Attribute(key)];
-    match key {
-        "traceId" | "ids" => subjects = vec![TRACE_ID],
-        "value" => subjects.push(ValueSubject::AnyAttribute),
-        "name" | "root.name" => subjects.push(SPAN_NAME),
-        "service" | "root.service.name" => subjects.push(SERVICE_NAME),
-        "namespace" => subjects.push(ValueSubject::Attribute(semconv::SERVICE_NAMESPACE)),
-        "environment" => subjects.extend(semconv::ENVIRONMENT.map(ValueSubject::Attribute)),
+    match (Parameter::kind_in_queries(key), key) {
+        (Some(ParameterKind::TraceIds), _) => subjects = vec![TRACE_ID],
+        (Some(ParameterKind::AttributeValue), _) => subjects.push(ValueSubject::AnyAttribute),
+        (_, "name" | "root.name") => subjects.push(SPAN_NAME),
+        (Some(ParameterKind::Service), _) | (_, "root.service.name") => subjects.push(SERVICE_NAME),
+        (Some(ParameterKind::Namespace), _) => {
+            subjects.push(ValueSubject::Attribute(semconv::SERVICE_NAMESPACE))
+        }
+        (Some(ParameterKind::Environment), _) => {
+            subjects.extend(semconv::ENVIRONMENT.map(ValueSubject::Attribute))
+        }
         _ => {}
     }
     let has_masked_query = value.contains('{') && mask_query(value, mask);

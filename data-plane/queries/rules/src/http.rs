@@ -9,10 +9,17 @@ use ::http::{HeaderMap, StatusCode};
 use axum::extract::{Query, Request, State as Shared};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 use axum::{Json, Router};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
+use takt_endpoints::parameters::{EXCLUDE_ALERTS, RULE_FILE, RULE_GROUP, RULE_NAME, RULE_TYPE};
+use takt_endpoints::responses::{
+    self, ActiveAlert, ActiveAlerts, AlertState, AlertingRule, RuleGroup, RuleReport, RuleType,
+    Success, SuccessStatus,
+};
+use takt_endpoints::{Parameter, table};
 use takt_follower::ViewHandle;
+use takt_gateway::EndpointRouter as _;
 use takt_model::rules::{AlertRule, Rule, RuleKind, Template};
 use takt_model::{TenantId, UnixNano};
 use tokio::time::{Instant, sleep};
@@ -38,8 +45,8 @@ struct RulesApiState {
 /// Returns the routes that list the rules and alerts in the store `board`.
 pub fn router(board: RuleStateStore, view: ViewHandle, multitenancy: bool) -> Router {
     Router::new()
-        .route("/prometheus/api/v1/rules", get(list_rules))
-        .route("/prometheus/api/v1/alerts", get(list_alerts))
+        .endpoint(&table::PROMETHEUS_RULES, list_rules)
+        .endpoint(&table::PROMETHEUS_ALERTS, list_alerts)
         .route_layer(from_fn_with_state(
             board.clone(),
             reject_if_state_unavailable,
@@ -94,9 +101,9 @@ async fn list_rules(
     };
     let groups: Vec<_> = groups
         .iter()
-        .filter_map(|shown| chosen.group_json(shown))
+        .filter_map(|shown| chosen.describe_group(shown))
         .collect();
-    success_response(json!({ "groups": groups }))
+    success_response(responses::RuleGroups { groups })
 }
 
 async fn list_alerts(Shared(pages): Shared<RulesApiState>, headers: HeaderMap) -> Response {
@@ -106,11 +113,11 @@ async fn list_alerts(Shared(pages): Shared<RulesApiState>, headers: HeaderMap) -
     };
     let rules = groups.iter().flat_map(|shown| shown.group.rules());
     let alerts = rules.filter_map(|(_, standing)| match &standing.state {
-        RuleState::Alerts(alerts) => Some(alerts.active().map(alert_json)),
+        RuleState::Alerts(alerts) => Some(alerts.active().map(describe_alert)),
         RuleState::Recorded(_) => None,
     });
     let alerts: Vec<_> = alerts.flatten().collect();
-    success_response(json!({ "alerts": alerts }))
+    success_response(ActiveAlerts { alerts })
 }
 
 impl RulesApiState {
@@ -149,11 +156,11 @@ struct RuleFilter<'a> {
 
 impl<'a> RuleFilter<'a> {
     fn new(parameters: &'a [(String, String)]) -> Result<Self, String> {
-        let named = |name: &str| -> Vec<&'a str> {
-            let those = parameters.iter().filter(|(of, _)| of == name);
+        let named = |parameter: Parameter| -> Vec<&'a str> {
+            let those = parameters.iter().filter(|(of, _)| of == parameter.name);
             those.map(|(_, value)| value.as_str()).collect()
         };
-        let (alerting, recording) = match named("type").first().copied() {
+        let (alerting, recording) = match named(RULE_TYPE).first().copied() {
             None | Some("") => (true, true),
             Some("alert") => (true, false),
             Some("record") => (false, true),
@@ -162,16 +169,16 @@ impl<'a> RuleFilter<'a> {
         Ok(Self {
             alerting,
             recording,
-            rule_names: named("rule_name[]"),
-            group_names: named("rule_group[]"),
-            files: named("file[]"),
-            with_alerts: named("exclude_alerts").first() != Some(&"true"),
+            rule_names: named(RULE_NAME),
+            group_names: named(RULE_GROUP),
+            files: named(RULE_FILE),
+            with_alerts: named(EXCLUDE_ALERTS).first() != Some(&"true"),
         })
     }
 
-    /// Returns a group as JSON with the rules that match the filters, or `None` if the filters exclude it or all its
+    /// Returns a group with the rules that match the filters, or `None` if the filters exclude it or all its
     /// rules.
-    fn group_json(&self, group_entry: &RuleGroupEntry) -> Option<Value> {
+    fn describe_group(&self, group_entry: &RuleGroupEntry) -> Option<RuleGroup> {
         let spec = group_entry.group.spec();
         let file = spec.namespace.as_deref().unwrap_or("overrides");
         let among = |names: &[&str], name: &str| names.is_empty() || names.contains(&name);
@@ -181,7 +188,7 @@ impl<'a> RuleFilter<'a> {
         let named = group_entry.group.rules();
         let named = named.filter(|(rule, _)| among(&self.rule_names, rule.name()));
         let rules: Vec<_> = named
-            .filter_map(|(rule, standing)| self.rule_json(rule, standing))
+            .filter_map(|(rule, standing)| self.describe_rule(rule, standing))
             .collect();
         let all = self.rule_names.is_empty() && self.alerting && self.recording;
         if rules.is_empty() && !all {
@@ -194,89 +201,85 @@ impl<'a> RuleFilter<'a> {
                 .map(|(_, standing)| &standing.health)
         };
         let took: Duration = healths().map(|health| health.duration).sum();
-        Some(json!({
-            "name": spec.name,
-            // Prometheus reports the rule file here, and Mimir the namespace.
-            "file": file,
-            "interval": group_entry.interval.as_secs_f64(),
-            "limit": spec.max_series(),
-            "rules": rules,
-            "evaluationTime": took.as_secs_f64(),
-            "lastEvaluation": format_time(healths().filter_map(|health| health.evaluated_at).max()),
-        }))
+        Some(RuleGroup {
+            evaluation_time: took.as_secs_f64(),
+            file: file.to_owned(),
+            interval: group_entry.interval.as_secs_f64(),
+            last_evaluation: format_time(healths().filter_map(|health| health.evaluated_at).max()),
+            limit: spec.max_series(),
+            name: spec.name.clone(),
+            rules,
+        })
     }
 
-    fn rule_json(&self, rule: &Rule, status: &RuleStatus) -> Option<Value> {
-        let mut page = match (&rule.kind, &status.state) {
+    fn describe_rule(&self, rule: &Rule, status: &RuleStatus) -> Option<RuleReport> {
+        let (rule_type, labels) = match (&rule.kind, &status.state) {
             (RuleKind::Alert(alert), RuleState::Alerts(alerts)) if self.alerting => {
-                self.alerting_rule_json(alert, alerts)
+                let details = self.describe_alerting_rule(alert, alerts);
+                (RuleType::Alerting(details), template_texts(&alert.labels))
             }
             (RuleKind::Record(record), _) if self.recording => {
-                json!({ "type": "recording", "labels": record.labels })
+                (RuleType::Recording, record.labels.clone())
             }
             (RuleKind::Alert(_) | RuleKind::Record(_), _) => return None,
         };
         let health = &status.health;
-        page["name"] = json!(rule.name());
-        page["query"] = json!(rule.expr);
-        page["health"] = match (health.evaluated_at, &health.error) {
-            (None, _) => json!("unknown"),
-            (Some(_), None) => json!("ok"),
-            (Some(_), Some(_)) => json!("err"),
-        };
-        page["evaluationTime"] = json!(health.duration.as_secs_f64());
-        page["lastEvaluation"] = json!(format_time(health.evaluated_at));
-        if let Some(error) = &health.error {
-            page["lastError"] = json!(error);
-        }
-        Some(page)
+        Some(RuleReport {
+            evaluation_time: health.duration.as_secs_f64(),
+            health: match (health.evaluated_at, &health.error) {
+                (None, _) => responses::RuleHealth::Unknown,
+                (Some(_), None) => responses::RuleHealth::Ok,
+                (Some(_), Some(_)) => responses::RuleHealth::Err,
+            },
+            labels,
+            last_error: health.error.clone(),
+            last_evaluation: format_time(health.evaluated_at),
+            name: rule.name().to_owned(),
+            query: rule.expr.clone(),
+            rule_type,
+        })
     }
 
-    /// Returns the fields that only an alerting rule has.
-    fn alerting_rule_json(&self, rule: &AlertRule, alerts: &Alerts) -> Value {
+    fn describe_alerting_rule(&self, rule: &AlertRule, alerts: &Alerts) -> AlertingRule {
         let state = if alerts.is_firing() {
-            "firing"
+            AlertState::Firing
         } else if alerts.active().next().is_some() {
-            "pending"
+            AlertState::Pending
         } else {
-            "inactive"
-        };
-        let texts = |templates: &BTreeMap<String, Template>| -> Value {
-            let texts = templates.iter();
-            texts
-                .map(|(name, template)| (name.clone(), template.to_string()))
-                .collect()
+            AlertState::Inactive
         };
         let listed = alerts.active().filter(|_| self.with_alerts);
-        json!({
-            "type": "alerting",
-            "state": state,
-            "duration": rule.pending_for.as_secs_f64(),
-            "keepFiringFor": rule.keep_firing.as_secs_f64(),
-            "labels": texts(&rule.labels),
-            "annotations": texts(&rule.annotations),
-            "alerts": listed.map(alert_json).collect::<Value>(),
-        })
+        AlertingRule {
+            alerts: listed.map(describe_alert).collect(),
+            annotations: template_texts(&rule.annotations),
+            duration: rule.pending_for.as_secs_f64(),
+            keep_firing_for: rule.keep_firing.as_secs_f64(),
+            state,
+        }
     }
 }
 
-fn alert_json((labels, alert): (&Labels, &Alert)) -> Value {
+fn template_texts(templates: &BTreeMap<String, Template>) -> BTreeMap<String, String> {
+    let texts = templates.iter();
+    texts
+        .map(|(name, template)| (name.clone(), template.to_string()))
+        .collect()
+}
+
+fn describe_alert((labels, alert): (&Labels, &Alert)) -> ActiveAlert {
     let (state, missing_since) = match alert.phase {
-        AlertPhase::Pending | AlertPhase::PendingAgain { .. } => ("pending", None),
-        AlertPhase::Firing { missing_since, .. } => ("firing", missing_since),
-        AlertPhase::Resolved { .. } => ("inactive", None),
+        AlertPhase::Pending | AlertPhase::PendingAgain { .. } => (AlertState::Pending, None),
+        AlertPhase::Firing { missing_since, .. } => (AlertState::Firing, missing_since),
+        AlertPhase::Resolved { .. } => (AlertState::Inactive, None),
     };
-    let mut page = json!({
-        "labels": labels,
-        "annotations": alert.annotations,
-        "state": state,
-        "activeAt": rfc3339(alert.active_at),
-        "value": format!("{:e}", alert.value),
-    });
-    if let Some(since) = missing_since {
-        page["keepFiringSince"] = json!(rfc3339(since));
+    ActiveAlert {
+        active_at: rfc3339(alert.active_at),
+        annotations: alert.annotations.clone(),
+        keep_firing_since: missing_since.map(rfc3339),
+        labels: labels.as_map().clone(),
+        state,
+        value: format!("{:e}", alert.value),
     }
-    page
 }
 
 /// Formats a time as RFC 3339. `None` becomes Go's zero time, which means "never".
@@ -284,8 +287,9 @@ fn format_time(moment: Option<UnixNano>) -> String {
     moment.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), rfc3339)
 }
 
-fn success_response(data: Value) -> Response {
-    Json(json!({ "status": "success", "data": data })).into_response()
+fn success_response(data: impl Serialize) -> Response {
+    let status = SuccessStatus::Success;
+    Json(Success { data, status }).into_response()
 }
 
 fn error_response(status: StatusCode, problem: &str) -> Response {

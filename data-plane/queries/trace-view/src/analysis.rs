@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
+use schemars::JsonSchema;
 use serde::Serialize;
 use takt_model::semconv::SERVICE_NAMESPACE;
 use takt_trace::services::ServiceName;
@@ -24,7 +25,7 @@ use tokens::LlmTokenTotals;
 const MIN_REPORTED_SKEW_NANOS: u64 = 2_000_000;
 
 /// The response of `/api/v2/traces/{id}/analysis`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceAnalysis<'a> {
     /// The time from the earliest start to the latest end of any span.
@@ -42,7 +43,7 @@ pub struct TraceAnalysis<'a> {
     warnings: Vec<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct CriticalPathInterval {
     span_id: String,
@@ -51,7 +52,7 @@ struct CriticalPathInterval {
     duration_nanos: u64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct SpanTimes {
     span_id: String,
@@ -62,7 +63,7 @@ struct SpanTimes {
     shift_nanos: Option<i64>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct OperationStats<'a> {
     #[serde(flatten)]

@@ -13,13 +13,14 @@ mod normalize;
 mod summary;
 mod tolerance;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use takt_wire::tempopb::Trace;
 
 pub use document::DiffFormat;
 
-use document::{OmittedPatch, SummaryWithPatch};
+use document::{DiffSummary, OmittedPatch, SummaryWithPatch, TracePatch};
 use normalize::DiffSide;
 
 /// Maximum size of the patch in a composed response. For a larger patch, the response has only its size.
@@ -36,6 +37,15 @@ pub enum DiffError {
     Json(#[from] serde_json::Error),
 }
 
+/// The comparison of two traces, in one of the [`DiffFormat`]s.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum DiffDocument {
+    Patch(Box<TracePatch>),
+    Summary(Box<DiffSummary>),
+    Composed(Box<SummaryWithPatch>),
+}
+
 /// Compares two traces, and returns the document that `format` selects as JSON.
 ///
 /// # Errors
@@ -44,14 +54,16 @@ pub fn diff(base: &Trace, compare: &Trace, format: DiffFormat) -> Result<Vec<u8>
     let base = normalize::normalize_trace(base, DiffSide::Base)?;
     let compare = normalize::normalize_trace(compare, DiffSide::Compare)?;
     let patch = matching::build_patch(&base, &compare);
-    match format {
-        DiffFormat::Patch => to_json(&patch),
-        DiffFormat::Summary => to_json(&summary::summarize(&patch, &base, &compare)),
+    let document = match format {
+        DiffFormat::Patch => DiffDocument::Patch(Box::new(patch)),
+        DiffFormat::Summary => {
+            DiffDocument::Summary(Box::new(summary::summarize(&patch, &base, &compare)))
+        }
         DiffFormat::Composed => {
             let text = serde_json::to_string(&patch)?;
             let bytes = text.len();
             let fits = bytes <= PATCH_BYTES;
-            to_json(&SummaryWithPatch {
+            DiffDocument::Composed(Box::new(SummaryWithPatch {
                 version: DiffFormat::Composed.name(),
                 summary: summary::summarize(&patch, &base, &compare),
                 patch: fits.then(|| RawValue::from_string(text)).transpose()?,
@@ -59,13 +71,10 @@ pub fn diff(base: &Trace, compare: &Trace, format: DiffFormat) -> Result<Vec<u8>
                     bytes,
                     reason: "over_budget",
                 }),
-            })
+            }))
         }
-    }
-}
-
-fn to_json(document: &impl Serialize) -> Result<Vec<u8>, DiffError> {
-    Ok(serde_json::to_vec(document)?)
+    };
+    Ok(serde_json::to_vec(&document)?)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod profile;
 mod request_types;
 mod statistics;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use takt_trace::services::ServiceName;
 
@@ -36,7 +37,8 @@ const MIN_TYPE_SLOWDOWN: f64 = 2.0;
 const MAX_REQUEST_TYPES: usize = 10;
 
 /// One value for the baseline sample of traces, and one for the current sample.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct BaselineAndCurrent<T> {
     pub baseline: T,
     pub current: T,
@@ -78,7 +80,7 @@ impl<T> BaselineAndCurrent<T> {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum LatencyVerdict {
     Slower,
@@ -91,7 +93,7 @@ pub enum LatencyVerdict {
 
 /// The result of comparing the latency of two samples of traces. Times are weighted means per request, unless their
 /// names say otherwise.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LatencySampleComparison<'a> {
     pub verdict: LatencyVerdict,
@@ -108,7 +110,7 @@ pub struct LatencySampleComparison<'a> {
     pub request_types: Vec<RequestTypeSummary<'a>>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceSampleSummary {
     pub sampled_traces: usize,
@@ -125,7 +127,7 @@ pub struct TraceSampleSummary {
     pub mean_nanos: f64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestTypeSummary<'a> {
     #[serde(flatten)]
@@ -141,7 +143,7 @@ pub struct RequestTypeSummary<'a> {
 }
 
 /// The fraction of a sample's requests that have one request type, and their mean duration.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestTypeTraffic {
     pub fraction: f64,

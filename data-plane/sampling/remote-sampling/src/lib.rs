@@ -10,11 +10,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::HeaderMap;
 use serde_json::Value;
+use takt_endpoints::table;
 use takt_follower::{View, ViewHandle};
+use takt_gateway::EndpointRouter as _;
 use takt_kit::{Clock, ErrorCode};
 use takt_model::TenantId;
 use takt_policy::head_sampling::HeadSamplingPolicies;
@@ -58,10 +59,10 @@ impl RemoteSampling {
     /// Returns the HTTP routes.
     pub fn router(self) -> Router {
         Router::new()
-            .route("/sampling", get(jaeger::get_strategy))
-            .route("/api/sampling", get(jaeger::get_strategy))
-            .route("/GetSamplingRules", post(xray::get_sampling_rules))
-            .route("/SamplingTargets", post(xray::get_sampling_targets))
+            .endpoint(&table::JAEGER_AGENT_SAMPLING, jaeger::get_strategy)
+            .endpoint(&table::JAEGER_SAMPLING, jaeger::get_strategy)
+            .endpoint(&table::XRAY_RULES, xray::get_sampling_rules)
+            .endpoint(&table::XRAY_TARGETS, xray::get_sampling_targets)
             .with_state(self)
     }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use chrono::DateTime;
 use futures::{StreamExt as _, stream};
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::scan::list_sources;
 use takt_query::{QueryError, RequestContext};
@@ -18,12 +19,12 @@ use crate::single_tenant;
 const CONCURRENT_READS: usize = 32;
 
 /// A tenant's counts of decisions, summed over all samplers.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DecisionHistory {
     /// The days that have decisions, the newest first.
     pub days: Vec<DailySamplingCounts>,
     /// Reasons why the counts may be too low.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub missing: BTreeSet<String>,
 }
 

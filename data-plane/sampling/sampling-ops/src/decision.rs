@@ -1,7 +1,8 @@
 //! Finds the sampling decision for a trace. It looks in the samplers' memory, in live spans, and in the decisions that
 //! blocks store with their trace filters (ADR 51).
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_block::{SamplingVerdict, StoredSamplingDecision, TraceCompleteness};
 use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, Threshold};
@@ -19,35 +20,35 @@ use crate::explain::explain;
 use crate::single_tenant;
 
 /// The sampling decision for a trace.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SamplingDecisionReport {
     #[serde(rename = "traceID")]
-    pub(crate) trace_id: String,
-    pub(crate) outcome: SamplingOutcome,
+    pub trace_id: String,
+    pub outcome: SamplingOutcome,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) policy: Option<NamedPolicy>,
+    pub policy: Option<NamedPolicy>,
     /// The details of the decision. `verdict.policy` is unset, because the field `policy` has the policy's ID and name.
     #[serde(flatten)]
-    pub(crate) verdict: SamplingVerdict,
+    pub verdict: SamplingVerdict,
     /// Whether the trace has a root span and no span's parent is missing. `None` if that is unknown, as it can be for a
     /// trace that is split over several blocks or segments.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) complete: Option<bool>,
+    pub complete: Option<bool>,
     /// Whether the trace's normal waiting time has ended, but the sampler still waits for its late root span.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) waits_for_root: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waits_for_root: bool,
     /// Set if Takt rejected spans of the trace. The client may have sent them again.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) refused: Option<IngestRejection>,
+    pub refused: Option<IngestRejection>,
     /// Notices about data that is missing from the result.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) missing: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum SamplingOutcome {
+pub enum SamplingOutcome {
     Kept,
     Dropped,
     Waiting,
@@ -56,19 +57,19 @@ pub(crate) enum SamplingOutcome {
     Unknown,
 }
 
-#[derive(Debug, Serialize)]
-pub(crate) struct IngestRejection {
-    pub(crate) at: u64,
-    pub(crate) reason: String,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct IngestRejection {
+    pub at: u64,
+    pub reason: String,
 }
 
 /// A policy with its current name.
-#[derive(Debug, Serialize)]
-pub(crate) struct NamedPolicy {
-    pub(crate) id: u32,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct NamedPolicy {
+    pub id: u32,
     /// `None` if the tenant's current tail sampling policies do not include this policy.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
 }
 
 impl NamedPolicy {

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_block::{SamplingVerdict, TraceCompleteness};
 use takt_model::{TenantId, TraceId};
 use takt_policy::sampling::{PolicyId, SamplingVote};
@@ -22,57 +23,57 @@ use crate::decision::{
 use crate::single_tenant;
 
 /// The decision for a trace, with details from its spans.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SamplingExplanation {
     #[serde(flatten)]
-    pub(crate) decided: SamplingDecisionReport,
+    pub decided: SamplingDecisionReport,
     /// Time of the decision, in seconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) decided_at: Option<u64>,
+    pub decided_at: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    trace: Option<TraceOverview>,
+    pub trace: Option<TraceOverview>,
     /// The time until which a dropped trace can be read and restored, in seconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) kept_until: Option<u64>,
+    pub kept_until: Option<u64>,
     /// The votes of the current policies on the trace.
-    policies: Vec<ExplainedPolicyVote>,
+    pub policies: Vec<ExplainedPolicyVote>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct TraceOverview {
-    root_service_name: String,
-    root_trace_name: String,
-    start_time_unix_nano: String,
-    duration_ms: u64,
-    span_count: u32,
-    error_count: u32,
-    has_root: bool,
+pub struct TraceOverview {
+    pub root_service_name: String,
+    pub root_trace_name: String,
+    pub start_time_unix_nano: String,
+    pub duration_ms: u64,
+    pub span_count: u32,
+    pub error_count: u32,
+    pub has_root: bool,
     /// The number of spans that arrived after the decision.
-    late_spans: usize,
-    missing_parents: usize,
+    pub late_spans: usize,
+    pub missing_parents: usize,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct ExplainedPolicyVote {
+pub struct ExplainedPolicyVote {
     #[serde(flatten)]
-    policy: NamedPolicy,
+    pub policy: NamedPolicy,
     /// The policy's vote: `keep`, `drop`, `pass` (no opinion), or `adapt` (depends on the tenant's other traces).
-    effect: &'static str,
+    pub effect: String,
     /// The fraction of such traces that the policy keeps.
     #[serde(skip_serializing_if = "Option::is_none")]
-    share: Option<f64>,
-    is_shadow: bool,
+    pub share: Option<f64>,
+    pub is_shadow: bool,
 }
 
 /// An anomaly and the policy that detected it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DetectedAnomaly {
-    policy: NamedPolicy,
+    pub policy: NamedPolicy,
     #[serde(flatten)]
-    anomaly: Anomaly,
+    pub anomaly: Anomaly,
 }
 
 /// Explains why a trace was kept or dropped.
@@ -241,7 +242,7 @@ fn explain_votes(
         };
         ExplainedPolicyVote {
             policy: NamedPolicy::lookup(Some(policies), opinion.policy),
-            effect,
+            effect: effect.to_owned(),
             share: kept,
             is_shadow: opinion.is_shadow,
         }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_block::{BlockMeta, BlockSpec, EncodedBlock};
 use takt_kit::{ApiError, ErrorCode, Tasks};
 use takt_lane::sampler::SamplerHandle;
@@ -32,10 +33,10 @@ const TENANT_CONCURRENCY: usize = 4;
 const BLOCK_BYTES: usize = 16 << 20;
 
 /// The number of restored traces and spans.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RestoreCounts {
-    pub(crate) traces: usize,
-    spans: usize,
+    pub traces: usize,
+    pub spans: usize,
 }
 
 /// The trigger of a restore.

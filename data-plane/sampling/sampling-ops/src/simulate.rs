@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TimeRange};
 use takt_policy::sampling::PolicyId;
 use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
@@ -25,75 +26,75 @@ const MAX_ROOT_OPERATIONS: usize = 100;
 /// clients can write too.
 const STALE_ONE_IN: u64 = 100;
 
-#[derive(Debug, Clone, Copy, Default, Serialize)]
-struct TrafficVolume {
-    traces: u64,
-    spans: u64,
-    bytes: u64,
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TrafficVolume {
+    pub traces: u64,
+    pub spans: u64,
+    pub bytes: u64,
 }
 
-#[derive(Debug, Serialize)]
-struct CallPatternCounts {
-    seen: u64,
-    kept: u64,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CallPatternCounts {
+    pub seen: u64,
+    pub kept: u64,
 }
 
-#[derive(Debug, Serialize)]
-struct TotalAndKeptTraces {
-    traces: u64,
-    kept: u64,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TotalAndKeptTraces {
+    pub traces: u64,
+    pub kept: u64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct RootOperationCounts {
-    root_service_name: String,
-    root_trace_name: String,
+pub struct RootOperationCounts {
+    pub root_service_name: String,
+    pub root_trace_name: String,
     #[serde(flatten)]
-    part: TotalAndKeptTraces,
+    pub part: TotalAndKeptTraces,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct PolicyBacktestReport {
-    name: String,
+pub struct PolicyBacktestReport {
+    pub name: String,
     /// Whether this is a head sampling policy, which SDKs apply and the backtest ignores.
-    is_head: bool,
+    pub is_head: bool,
     /// Whether the policy has a monetary budget but no byte rate. Only the control plane can convert the budget to a
     /// rate.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    is_unpriced: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unpriced: bool,
     /// For a shadow policy, the number of traces that it would keep or drop.
     #[serde(skip_serializing_if = "Option::is_none")]
-    would: Option<u64>,
-    kept: u64,
+    pub would: Option<u64>,
+    pub kept: u64,
     /// The number of traces that only this policy keeps.
-    alone: u64,
+    pub alone: u64,
     /// The number of traces that this policy drops explicitly.
-    dropped: u64,
+    pub dropped: u64,
 }
 
 /// The result of evaluating proposed policies on past traces. If only a sample was read, the counts are extrapolated to
 /// all traces, except for the counts of call patterns.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct BacktestReport {
-    seen: TrafficVolume,
+    pub seen: TrafficVolume,
     /// The volume that the proposed policies keep. `now` is the volume that the current policies keep. The backtest
     /// runs both policy sets without any earlier traffic statistics.
-    kept: TrafficVolume,
-    now: TrafficVolume,
-    errors: TotalAndKeptTraces,
+    pub kept: TrafficVolume,
+    pub now: TrafficVolume,
+    pub errors: TotalAndKeptTraces,
     /// The number of distinct call patterns (which operations call which), in all traces and in the kept ones.
-    patterns: CallPatternCounts,
+    pub patterns: CallPatternCounts,
     /// Counts by root operation, the most frequent first.
-    kinds: Vec<RootOperationCounts>,
-    policies: Vec<PolicyBacktestReport>,
+    pub kinds: Vec<RootOperationCounts>,
+    pub policies: Vec<PolicyBacktestReport>,
     /// The fraction of spans that the backtest read. The spans were read in `stretches` separate time slices.
-    share: f64,
-    stretches: usize,
+    pub share: f64,
+    pub stretches: usize,
     /// The reasons why traces may be missing or incomplete.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    missing: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
 }
 
 /// Reports what the policies in `set`, an encoded `PolicySet`, would have kept. `within` has the time range and a limit

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use takt_model::TenantId;
 
@@ -11,7 +12,7 @@ use crate::PolicyEffect;
 const DAY: u64 = 24 * 3600;
 
 /// Counts of the traces that began on one day.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DailySamplingCounts {
     /// The start of the day, in seconds since the Unix epoch.
     pub start: u64,
@@ -21,7 +22,7 @@ pub struct DailySamplingCounts {
     pub policies: Vec<PolicyEffectCount>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PolicyEffectCount {
     pub id: u32,
     pub effect: PolicyEffect,

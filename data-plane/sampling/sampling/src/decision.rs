@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::num::NonZeroU64;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use takt_model::{TraceId, UnixNano, named};
 use takt_policy::sampling::{PolicyId, Threshold};
@@ -30,7 +31,7 @@ const HELD: u64 = 1 << 63;
 
 named! {
     /// What a policy did with a trace, or what a shadow policy (evaluated but not enforced) would have done.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
     #[serde(rename_all = "snake_case")]
     pub enum PolicyEffect {
         Kept => "kept",

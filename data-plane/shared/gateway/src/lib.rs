@@ -6,7 +6,7 @@
 //! access.
 //!
 //! - The receivers call [`Gateway::admit`]. Start reading there.
-//! - The binary puts the middleware [`auth_middleware`] in front of the HTTP and gRPC API. [`routes`] lists the scope
+//! - The binary puts the middleware [`auth_middleware`] in front of the HTTP and gRPC API. [`routes`] finds the scope
 //!   that each endpoint requires.
 
 mod caller;
@@ -41,6 +41,7 @@ use caller::{AuthenticationError, Caller, CallerIdentity};
 use forward_auth::ForwardAuthClient;
 pub use middleware::{RejectedRead, auth_middleware, is_grpc};
 use rejections::AuthRejectionLog;
+pub use routes::EndpointRouter;
 
 /// The header that names the tenant, or several tenants separated by `|`.
 const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");

@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Version};
+use takt_endpoints::table::TENANT_METRICS;
 use takt_http::{Peer, RevocableBody, discard_body};
 use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_model::TenantId;
@@ -85,9 +86,7 @@ pub async fn auth_middleware(gateway: Gateway, request: Request, next: Next) -> 
         }
     };
     // Scrapers set no tenant header, so this endpoint has the tenant in its path.
-    let named = path
-        .strip_prefix("/metrics/tenants/")
-        .map(HeaderValue::from_str);
+    let named = TENANT_METRICS.path_value(path).map(HeaderValue::from_str);
     let reads_spans = matches!(scope, Scope::TracesRead | Scope::MetricsRead) && named.is_none();
     let (mut head, body) = request.into_parts();
     if let Some(Ok(tenant)) = named {

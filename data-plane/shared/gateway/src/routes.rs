@@ -1,107 +1,43 @@
-//! The access rule of each HTTP path and gRPC method. Every new endpoint must be added here. A gRPC method without a
-//! rule does not compile, and the gateway rejects an HTTP path that is not listed.
+//! Finds the access rule of an HTTP path or a gRPC method. A gRPC method without a rule does not compile, and the
+//! gateway rejects an HTTP path that is not in the table of endpoints.
 
+use axum::Router;
+use axum::handler::Handler;
+use axum::routing::{MethodFilter, any, on};
+use takt_endpoints::Endpoint;
 use takt_policy::scope::Scope;
 use takt_wire::methods::{AdminMethod, DataMethod};
 
-/// The access that an endpoint requires.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RouteAccess {
-    /// The gateway requires no authentication, because the endpoint returns no tenant data.
-    Public,
-    /// The control plane authenticates and authorises the request itself.
-    ControlPlane,
-    RequiresScope(Scope),
-}
+pub use takt_endpoints::RouteAccess;
 
 const READS: RouteAccess = RouteAccess::RequiresScope(Scope::TracesRead);
 const WRITES: RouteAccess = RouteAccess::RequiresScope(Scope::TracesWrite);
 const READS_METRICS: RouteAccess = RouteAccess::RequiresScope(Scope::MetricsRead);
-const READS_CONTROL: RouteAccess = RouteAccess::RequiresScope(Scope::ControlRead);
 
-/// The rules for HTTP paths, of which the first match applies. A path must match exactly, except that a trailing `*`
-/// matches any non-empty remainder.
-const HTTP_ROUTES: &[(&str, RouteAccess)] = &[
-    ("/", RouteAccess::Public),
-    ("/ready", RouteAccess::Public),
-    // The link to logs names internal hosts, and may contain a key.
-    ("/console/settings.json", READS),
-    // The console's files are the same for every user. It loads its data through authenticated endpoints.
-    ("/console", RouteAccess::Public),
-    ("/console/", RouteAccess::Public),
-    ("/console/*", RouteAccess::Public),
-    // OAuth clients read this metadata to find out where to get a token.
-    ("/.well-known/oauth-protected-resource", RouteAccess::Public),
-    (
-        "/.well-known/oauth-protected-resource/*",
-        RouteAccess::Public,
-    ),
-    ("/api/echo", RouteAccess::Public),
-    ("/api/status/buildinfo", RouteAccess::Public),
-    ("/api/traces/*", READS),
-    ("/api/v2/traces/*", READS),
-    ("/api/latency/compare", READS),
-    ("/api/attribute-rules/preview", READS),
-    ("/api/incidents", READS),
-    // Accepting an incident resolves its alert.
-    (
-        "/api/incidents/accept/*",
-        RouteAccess::RequiresScope(Scope::RulesWrite),
-    ),
-    ("/api/incidents/*", READS),
-    ("/api/errors", READS),
-    ("/api/statements", READS),
-    ("/api/search", READS),
-    ("/api/v2/find", READS),
-    ("/api/search/tags", READS),
-    ("/api/search/tag/*", READS),
-    ("/api/v2/search/tags", READS),
-    ("/api/v2/search/tag/*", READS),
-    ("/api/differences", READS_METRICS),
-    ("/api/metrics/query", READS_METRICS),
-    ("/api/metrics/query_range", READS_METRICS),
-    ("/api/services", READS_METRICS),
-    ("/api/sampling/explain/*", READS),
-    ("/api/sampling/simulate", READS),
-    ("/api/sampling/anomalies", READS),
-    ("/api/sampling/days", READS),
-    ("/api/sampling/decisions", READS),
-    ("/api/sampling/explain", READS),
-    ("/api/sampling/restore", WRITES),
-    ("/api/sampling/restore/*", WRITES),
-    ("/api/refusals", READS),
-    // SDKs fetch their sampling settings with the token that they use to send spans.
-    ("/sampling", WRITES),
-    ("/api/sampling", WRITES),
-    ("/GetSamplingRules", WRITES),
-    ("/SamplingTargets", WRITES),
-    ("/api/mcp", READS),
-    (
-        "/prometheus/api/v1/rules",
-        RouteAccess::RequiresScope(Scope::RulesRead),
-    ),
-    (
-        "/prometheus/api/v1/alerts",
-        RouteAccess::RequiresScope(Scope::RulesRead),
-    ),
-    ("/metrics/tenants/*", READS_METRICS),
-    ("/metrics", READS_CONTROL),
-    ("/usage_metrics", READS_CONTROL),
-    ("/status", READS_CONTROL),
-    ("/status/*", READS_CONTROL),
-    ("/partition-ring", READS_CONTROL),
-    ("/partition/ring", READS_CONTROL),
-    (
-        "/partition/losses",
-        RouteAccess::RequiresScope(Scope::ControlNode),
-    ),
-    (
-        "/live-store/*",
-        RouteAccess::RequiresScope(Scope::ControlNode),
-    ),
-    ("/admin/api/v3/*", RouteAccess::ControlPlane),
-    ("/adaptive-traces/api/v1/*", RouteAccess::ControlPlane),
-];
+/// Adds the endpoints of the table to a router.
+pub trait EndpointRouter<S> {
+    /// Serves `endpoint` with `handler`, at the path and for the methods that the table states.
+    #[must_use]
+    fn endpoint<T: 'static>(self, endpoint: &'static Endpoint, handler: impl Handler<T, S>)
+    -> Self;
+}
+
+impl<S: Clone + Send + Sync + 'static> EndpointRouter<S> for Router<S> {
+    fn endpoint<T: 'static>(
+        self,
+        endpoint: &'static Endpoint,
+        handler: impl Handler<T, S>,
+    ) -> Self {
+        let filters = endpoint.methods.iter().map(|method| {
+            MethodFilter::try_from(method.clone()).expect("the table has only standard methods")
+        });
+        let methods = match filters.reduce(MethodFilter::or) {
+            Some(filter) if !endpoint.accepts_other_methods => on(filter, handler),
+            _ => any(handler),
+        };
+        self.route(endpoint.router_path(), methods)
+    }
+}
 
 /// Returns the rule for a path, or `None` if there is no such endpoint.
 #[must_use]
@@ -109,13 +45,7 @@ pub fn required_access(path: &str, is_grpc: bool) -> Option<RouteAccess> {
     if is_grpc {
         return grpc_method_access(path);
     }
-    let fits = |(page, _): &&(&str, RouteAccess)| match page.strip_suffix('*') {
-        Some(begin) => path
-            .strip_prefix(begin)
-            .is_some_and(|rest| !rest.is_empty()),
-        None => path == *page,
-    };
-    HTTP_ROUTES.iter().find(fits).map(|(_, rule)| *rule)
+    Endpoint::find(path).map(|endpoint| endpoint.access)
 }
 
 fn grpc_method_access(path: &str) -> Option<RouteAccess> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use takt_model::TraceId;
 use takt_policy::trace_state::{RecordedDecision, RestoreTrigger};
@@ -21,10 +22,12 @@ pub struct StoredSamplingDecision {
 }
 
 /// How a trace was sampled. All fields are unset for a trace that did not pass through a sampler.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SamplingVerdict {
     #[serde(skip_serializing_if = "Option::is_none")]
+    // The API replaces this field with the ID and the name of the policy.
+    #[schemars(skip)]
     pub policy: Option<u32>,
     /// The version of the policy set that made the decision.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,7 +2,8 @@
 
 use opentelemetry_proto::tonic::common::v1::AnyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_engine::Value;
 use takt_engine::metrics::ROOT_ATTRIBUTE_PREFIX;
 use takt_model::semconv;
@@ -25,26 +26,26 @@ const OUTCOME_KEYS: [(&str, &[&str]); 4] = [
 ];
 
 /// A value of an attribute, or the presence or absence of the attribute.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct SpanProperty {
-    pub(super) attribute: String,
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SpanProperty {
+    pub attribute: String,
     #[serde(rename = "match")]
-    kind: MatchKind,
+    pub kind: MatchKind,
     /// The value as text.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) value: Option<String>,
+    pub value: Option<String>,
     /// A TraceQL condition that matches the spans with the property. The condition can match other spans too if the
     /// value was truncated, is an array, or cannot be written as a TraceQL literal.
-    condition: String,
+    pub condition: String,
     /// For a property of the root span, a TraceQL search that matches all spans of the traces with such a root.
     /// No condition on a single span can do that, so `condition` is `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) query: Option<String>,
+    pub query: Option<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-enum MatchKind {
+pub enum MatchKind {
     Value,
     Present,
     Absent,

@@ -9,7 +9,8 @@
 //! Both parts use the random groups method, applied to a linearized ratio. The variance gives an effective sample
 //! size. The confidence interval is Wilson's score interval for that size.
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_engine::metrics::{TRACE_BUCKETS, ValueCount};
 
 use super::sample::SUBSAMPLES;
@@ -25,11 +26,11 @@ const T_SUBSAMPLES: f64 = 2.365;
 const EPSILON: f64 = 1e-6;
 
 /// A fraction of spans with its confidence interval.
-#[derive(Debug, Clone, Copy, Serialize)]
-pub(super) struct FractionWithInterval {
-    pub(super) fraction: f64,
-    pub(super) low: f64,
-    pub(super) high: f64,
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct FractionWithInterval {
+    pub fraction: f64,
+    pub low: f64,
+    pub high: f64,
 }
 
 /// Identifies a subsample: one of the groups into which the sampled row groups are divided to estimate the sampling

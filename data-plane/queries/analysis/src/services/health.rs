@@ -1,6 +1,7 @@
 //! Decides which services have a problem, and which callee causes it.
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_query::scan::ServiceMapNodeId;
 use takt_trace::rollup::tally;
 
@@ -25,9 +26,9 @@ const MIN_CONTRAST: f64 = 2.0;
 const MIN_REQUESTS: f64 = 50.0;
 
 /// A kind of problem that the report can show for a service. Problems are listed in the order of the variants.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum ServiceProblem {
+pub enum ServiceProblem {
     Failing,
     /// Calls to the service fail for the caller, but the service reports no failure for those calls.
     Unreachable,

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_query::QueryResponse;
 use takt_query::scan::{CELLS_PER_SLOT, ServiceMapNodeId, ServiceReportKey, ServiceSelection};
@@ -15,7 +16,7 @@ use super::health::{ServiceHealth, ServiceProblem};
 use super::periods::ReportPeriods;
 use super::stats::{PeriodTotals, RequestStats, SparseCounts};
 use super::topology::Topology;
-use crate::status_and_message;
+use crate::{ReportStatus, status_and_message};
 
 const MAX_OPERATIONS: usize = 100;
 const MAX_ERROR_GROUPS: usize = 20;
@@ -25,131 +26,132 @@ pub(crate) const OTHER_VERSION: &str =
     "some spans are not included, because a process of the cluster runs another version of Takt";
 
 /// The response of `/api/services`. Times are Unix seconds.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceReport {
-    start: u64,
-    end: u64,
-    step_seconds: u64,
-    environments: BTreeSet<String>,
-    services: Vec<ServiceEntry>,
-    operations: Vec<OperationEntry>,
+    pub start: u64,
+    pub end: u64,
+    pub step_seconds: u64,
+    pub environments: BTreeSet<String>,
+    pub services: Vec<ServiceEntry>,
+    pub operations: Vec<OperationEntry>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    omitted_operations: Option<usize>,
-    versions: Vec<VersionEntry>,
-    error_groups: Vec<ErrorGroup>,
-    edges: Vec<CallEdge>,
-    models: Vec<AiModelReport>,
-    status: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    message: String,
+    pub omitted_operations: Option<usize>,
+    pub versions: Vec<VersionEntry>,
+    pub error_groups: Vec<ErrorGroup>,
+    pub edges: Vec<CallEdge>,
+    pub models: Vec<AiModelReport>,
+    pub status: ReportStatus,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
     /// Whether the map has an external host that leaves most calls unanswered.
     #[serde(skip)]
     pub(super) has_unreachable_host: bool,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct ServiceEntry {
-    name: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    namespace: String,
-    problems: Vec<ServiceProblem>,
+pub struct ServiceEntry {
+    pub name: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    pub problems: Vec<ServiceProblem>,
     /// For a failing service, the callee whose failed calls explain its errors.
     #[serde(skip_serializing_if = "Option::is_none")]
-    failing_callee: Option<ServiceMapNode>,
+    pub failing_callee: Option<ServiceMapNode>,
     /// Whether the service has no request spans, so that its other spans count as requests.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    counts_all_spans: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_all_spans: bool,
     #[serde(flatten)]
-    stats: RequestStats,
+    pub stats: RequestStats,
     #[serde(skip)]
     severity: f64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct OperationEntry {
-    name: String,
+pub struct OperationEntry {
+    pub name: String,
     /// A regular expression that matches the operation's span names. Set if `name` contains `{id}`, the placeholder for
     /// IDs in span names.
     #[serde(skip_serializing_if = "Option::is_none")]
-    name_pattern: Option<String>,
-    kind: String,
+    pub name_pattern: Option<String>,
+    pub kind: String,
     #[serde(flatten)]
-    stats: RequestStats,
+    pub stats: RequestStats,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct VersionEntry {
-    version: String,
+pub struct VersionEntry {
+    pub version: String,
     /// The start of the first step with this version, if the service had another version before that step.
     #[serde(skip_serializing_if = "Option::is_none")]
-    first_seen: Option<u64>,
+    pub first_seen: Option<u64>,
     #[serde(skip)]
     first_slot: u32,
     #[serde(flatten)]
-    stats: RequestStats,
+    pub stats: RequestStats,
 }
 
 /// Failures that originated in the same operation and have the same error type and message. `current` and `previous`
 /// are their numbers in the two periods of the report.
-#[derive(Debug, Serialize)]
-struct ErrorGroup {
-    operation: String,
-    r#type: String,
-    message: String,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    frames: Vec<String>,
-    current: f64,
-    previous: f64,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceErrorGroup")]
+pub struct ErrorGroup {
+    pub operation: String,
+    pub r#type: String,
+    pub message: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub frames: Vec<String>,
+    pub current: f64,
+    pub previous: f64,
 }
 
-#[derive(Debug, Serialize)]
-struct CallEdge {
-    caller: ServiceMapNode,
-    callee: ServiceMapNode,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CallEdge {
+    pub caller: ServiceMapNode,
+    pub callee: ServiceMapNode,
     #[serde(flatten)]
-    stats: RequestStats,
+    pub stats: RequestStats,
     /// If the caller is a message queue, statistics of the time that messages waited in the queue.
     #[serde(skip_serializing_if = "Option::is_none")]
-    delay: Option<RequestStats>,
+    pub delay: Option<RequestStats>,
 }
 
-#[derive(Debug, Serialize)]
-struct AiModelReport {
-    service: ServiceMapNode,
-    model: String,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AiModelReport {
+    pub service: ServiceMapNode,
+    pub model: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    current: Option<AiModelUsage>,
+    pub current: Option<AiModelUsage>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    previous: Option<AiModelUsage>,
+    pub previous: Option<AiModelUsage>,
 }
 
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct AiModelUsage {
-    calls: f64,
-    input_tokens: f64,
-    output_tokens: f64,
+pub struct AiModelUsage {
+    pub calls: f64,
+    pub input_tokens: f64,
+    pub output_tokens: f64,
 }
 
-#[derive(Debug, Serialize)]
-struct ServiceMapNode {
-    name: String,
-    kind: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    namespace: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    server: String,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceMapNode {
+    pub name: String,
+    pub kind: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub server: String,
 }
 
 impl From<ServiceMapNodeId<'_>> for ServiceMapNode {
     fn from(node: ServiceMapNodeId<'_>) -> Self {
         Self {
             name: node.name.to_owned(),
-            kind: node.kind.name(),
+            kind: node.kind.name().to_owned(),
             namespace: node.namespace.to_owned(),
             server: node.server.to_owned(),
         }

@@ -1,6 +1,7 @@
 //! Computes rates, errors and latency percentiles from the span counts of one service, operation or edge.
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_engine::metrics::fine_quantile;
 use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY};
 use takt_trace::rollup::{TALLIES, tally};
@@ -14,42 +15,42 @@ use super::periods::ReportPeriods;
 pub(crate) type SparseCounts = [(u32, f64)];
 
 /// Request statistics for the current and the previous period of a report. A period without requests is `None`.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct RequestStats {
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct RequestStats {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) current: Option<PeriodTotals>,
+    pub current: Option<PeriodTotals>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) previous: Option<PeriodTotals>,
+    pub previous: Option<PeriodTotals>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    series: Option<RequestTimeSeries>,
+    pub series: Option<RequestTimeSeries>,
     /// Whether so many more requests are delayed than before that an incident would report it.
     #[serde(skip)]
     pub(super) is_delayed: bool,
 }
 
 /// The requests, errors and latency of one period. The rate is per second, and the percentiles are in seconds.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
-pub(super) struct PeriodTotals {
-    pub(super) requests: f64,
-    pub(super) errors: f64,
-    rate: f64,
-    p50: f64,
-    pub(super) p95: f64,
-    p99: f64,
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+pub struct PeriodTotals {
+    pub requests: f64,
+    pub errors: f64,
+    pub rate: f64,
+    pub p50: f64,
+    pub p95: f64,
+    pub p99: f64,
     #[serde(skip)]
     pub(super) tallies: [f64; TALLIES],
 }
 
 /// Time series of request statistics, with one value for each step of the report. A step without requests has no error
 /// ratio and no percentiles.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct RequestTimeSeries {
-    rate: Vec<f64>,
-    error_ratio: Vec<Option<f64>>,
-    p50: Vec<Option<f64>>,
-    p95: Vec<Option<f64>>,
-    p99: Vec<Option<f64>>,
+pub struct RequestTimeSeries {
+    pub rate: Vec<f64>,
+    pub error_ratio: Vec<Option<f64>>,
+    pub p50: Vec<Option<f64>>,
+    pub p95: Vec<Option<f64>>,
+    pub p99: Vec<Option<f64>>,
 }
 
 impl PeriodTotals {

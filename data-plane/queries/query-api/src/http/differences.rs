@@ -1,31 +1,25 @@
 //! The route that ranks the attribute values of a selection of spans.
 
-use axum::Router;
-use axum::response::Response;
-use axum::routing::get;
+use takt_analysis::AttributeDifferences;
+use takt_endpoints::table;
 
-use super::ApiState;
-use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
+use super::queries::{AdmittedQuery, OperationLabel};
+use super::route::{QueryResult, QueryRoute};
 use crate::request;
 
-pub(super) fn router() -> Router<ApiState> {
-    Router::new().route("/api/differences", get(differences).post(differences))
+pub(super) fn routes() -> Vec<QueryRoute> {
+    vec![QueryRoute::new(
+        &table::DIFFERENCES,
+        OperationLabel::Metrics,
+        differences,
+    )]
 }
 
-async fn differences(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
-            let (context, tenants) = (&call.context, &call.tenants);
-            let max_duration = call.limits().max_metrics_duration;
-            let request = request::differences::parse(
-                &call.params,
-                call.settings(),
-                call.now(),
-                max_duration,
-            )?;
-            let found =
-                Box::pin(takt_analysis::find_differences(context, tenants, &request)).await?;
-            call.respond_json(found).await
-        })
-        .await
+async fn differences(call: AdmittedQuery) -> QueryResult<AttributeDifferences> {
+    let (context, tenants) = (&call.context, &call.tenants);
+    let max_duration = call.limits().max_metrics_duration;
+    let request =
+        request::differences::parse(&call.params, call.settings(), call.now(), max_duration)?;
+    let found = Box::pin(takt_analysis::find_differences(context, tenants, &request)).await?;
+    call.respond_json(found).await
 }

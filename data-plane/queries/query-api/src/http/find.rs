@@ -1,32 +1,27 @@
 //! The route that searches for a value, both as a trace ID and as the value of any attribute.
 
-use axum::Router;
-use axum::response::Response;
-use axum::routing::any;
-use takt_query::{FindRequest, InvalidRequest};
+use takt_endpoints::parameters::{PAGE, VALUE};
+use takt_endpoints::table;
+use takt_query::{FindRequest, FindResponse, InvalidRequest};
 
-use super::ApiState;
-use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
+use super::queries::{AdmittedQuery, OperationLabel};
+use super::route::{QueryResult, QueryRoute};
 use crate::request::{search, time};
 
-pub(super) fn router() -> Router<ApiState> {
-    Router::new().route("/api/v2/find", any(find))
+pub(super) fn routes() -> Vec<QueryRoute> {
+    vec![QueryRoute::new(&table::FIND, OperationLabel::Search, find)]
 }
 
-async fn find(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Search, async |call: AdmittedQuery| {
-            let request = parse_find_request(&call)?;
-            let found = takt_query::find_value(&call.context, &call.tenants, &request).await?;
-            call.respond_json(found).await
-        })
-        .await
+async fn find(call: AdmittedQuery) -> QueryResult<FindResponse> {
+    let request = parse_find_request(&call)?;
+    let found = takt_query::find_value(&call.context, &call.tenants, &request).await?;
+    call.respond_json(found).await
 }
 
 fn parse_find_request(call: &AdmittedQuery) -> Result<FindRequest, InvalidRequest> {
     let (params, settings) = (&call.params, call.settings());
     // Pasted text often has spaces or a line break around it.
-    let value = params.get("value").unwrap_or_default().trim();
+    let value = params.get(VALUE).unwrap_or_default().trim();
     if value.is_empty() {
         let reason = "give the trace ID or attribute value to find";
         return Err(InvalidRequest::parameter("value", reason));
@@ -42,6 +37,6 @@ fn parse_find_request(call: &AdmittedQuery) -> Result<FindRequest, InvalidReques
         value: value.to_owned(),
         window: time::parse_search_window(params, call.now(), limits.max_search_duration)?,
         limit: search::parse_limit(params, bounds.default_result_limit, bounds.max_result_limit)?,
-        page: params.get("page").map(str::to_owned),
+        page: params.get(PAGE).map(str::to_owned),
     })
 }

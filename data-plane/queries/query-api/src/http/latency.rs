@@ -1,50 +1,52 @@
 //! The routes that explain latency.
 
-use axum::Router;
-use axum::extract::Path;
-use axum::response::Response;
-use axum::routing::any;
 use http::StatusCode;
+use takt_analysis::ResultWithPartialStatus;
+use takt_endpoints::table;
+use takt_trace_view::analysis::TraceAnalysis;
+use takt_trace_view::slowdown::LatencySampleComparison;
 
-use super::ApiState;
-use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
+use super::queries::{AdmittedQuery, OperationLabel};
+use super::route::{QueryResult, QueryRoute};
 use crate::{request, response};
 
-pub(super) fn router() -> Router<ApiState> {
-    Router::new()
-        .route("/api/v2/traces/{id}/analysis", any(analyze_trace))
-        .route("/api/latency/compare", any(compare_latency))
+pub(super) fn routes() -> Vec<QueryRoute> {
+    vec![
+        QueryRoute::new(
+            &table::TRACE_ANALYSIS,
+            OperationLabel::Traces,
+            analyze_trace,
+        ),
+        QueryRoute::new(
+            &table::LATENCY_COMPARISON,
+            OperationLabel::Search,
+            compare_latency,
+        ),
+    ]
 }
 
-async fn analyze_trace(Path(id): Path<String>, query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Traces, async |call: AdmittedQuery| {
-            let request = request::trace::parse(&id, &call.params, call.now())?;
-            let found =
-                takt_analysis::analyze_trace(&call.context, &call.tenants, &request).await?;
-            let metadata = response::metadata_headers(&found);
-            match found.message {
-                Some(document) => call.respond_raw_json(document, metadata).await,
-                None if found.partial_reasons.is_empty() => Ok(response::plain_text(
-                    StatusCode::NOT_FOUND,
-                    "trace not found",
-                )),
-                None => Ok(response::trace_not_found(&found.partial_reasons)),
-            }
-        })
-        .await
+async fn analyze_trace(
+    call: AdmittedQuery,
+) -> QueryResult<ResultWithPartialStatus<TraceAnalysis<'static>>> {
+    let request = request::trace::parse(&call.path_value, &call.params, call.now())?;
+    let found = takt_analysis::analyze_trace(&call.context, &call.tenants, &request).await?;
+    let metadata = response::metadata_headers(&found);
+    match found.message {
+        Some(document) => call.respond_raw_json(document, metadata).await,
+        None if found.partial_reasons.is_empty() => {
+            Ok(response::plain_text(StatusCode::NOT_FOUND, "trace not found").into())
+        }
+        None => Ok(response::trace_not_found(&found.partial_reasons).into()),
+    }
 }
 
-async fn compare_latency(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Search, async |call: AdmittedQuery| {
-            let longest = call.limits().max_search_duration;
-            let request =
-                request::latency::parse(&call.params, call.settings(), call.now(), longest)?;
-            let compared = takt_analysis::compare_latency(&call.context, &call.tenants, &request);
-            let found = Box::pin(compared).await?;
-            let metadata = response::metadata_headers(&found);
-            call.respond_raw_json(found.message, metadata).await
-        })
-        .await
+async fn compare_latency(
+    call: AdmittedQuery,
+) -> QueryResult<ResultWithPartialStatus<LatencySampleComparison<'static>>> {
+    let longest = call.limits().max_search_duration;
+    let request = request::latency::parse(&call.params, call.settings(), call.now(), longest)?;
+    let compared = takt_analysis::compare_latency(&call.context, &call.tenants, &request);
+    let found = Box::pin(compared).await?;
+    let metadata = response::metadata_headers(&found);
+    call.respond_raw_json(found.message, metadata).await
 }

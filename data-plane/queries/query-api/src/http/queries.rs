@@ -1,16 +1,15 @@
-//! The query endpoints.
+//! The steps that all queries share, before and after their handlers.
 
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::{FromRequest, OriginalUri, Request};
-use axum::response::Response;
-use axum::routing::any;
+use axum::extract::{FromRequest as _, FromRequestParts as _, Path, Request};
+use axum::response::{IntoResponse as _, Response};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
-use http::{HeaderMap, HeaderValue, StatusCode, Uri};
-use prost::Message as _;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use serde::Serialize;
+use takt_endpoints::parameters::IDS;
+use takt_endpoints::{Endpoint, ParameterKind};
 use takt_http::{BodyError, read_body};
 use takt_model::{TenantId, UnixNano};
 use takt_query::work::MemoryLease;
@@ -20,27 +19,14 @@ use takt_query::{
 };
 
 use super::ApiState;
+use super::route::{QueryHandler, QueryResult};
 use crate::caller::request_context;
 use crate::json::NamedMessage;
-use crate::logged_request::{describe_request, tenants_or_log_rejection};
+use crate::logged_request::{describe_request, tenants_or_log_rejection, trace_ids_in_body};
+use crate::openapi::Protobuf;
 use crate::params::{Params, decode_path_segment};
 use crate::response::{EncodedResponse, ResponseFormat};
-use crate::{missing_data, request, response};
-
-pub(super) fn router() -> Router<ApiState> {
-    Router::new()
-        .route("/api/search", any(search))
-        .route("/api/search/tags", any(tag_names_v1))
-        .route("/api/v2/search/tags", any(tag_names_v2))
-        .route("/api/search/tag/{*rest}", any(tag_values_v1))
-        .route("/api/v2/search/tag/{*rest}", any(tag_values_v2))
-        .route("/api/metrics/query_range", any(query_range))
-        .route("/api/metrics/query", any(query_instant))
-        .route(
-            "/api/echo",
-            any(|| async { response::plain_text(StatusCode::OK, "echo\n") }),
-        )
-}
+use crate::{missing_data, response};
 
 const FORM: &[u8] = b"application/x-www-form-urlencoded";
 const MAX_FORM_BYTES: usize = 2 << 20;
@@ -60,57 +46,79 @@ takt_model::named! {
 /// A query request before its tenants are identified and it is admitted. Its parameters come from the URL and then from
 /// the posted form, if any.
 pub(super) struct IncomingQuery {
+    endpoint: &'static Endpoint,
+    state: ApiState,
     context: RequestContext,
     headers: HeaderMap,
-    path: String,
-    query_string: String,
+    uri: Uri,
+    /// An invalid value is rejected after admission, so that the query log has the request.
+    path_value: Result<String, InvalidRequest>,
     form: Option<Body>,
-    /// Parameters that only the query log needs, because the handler takes them from the body.
-    logged_parameters: Vec<(&'static str, String)>,
+    body: Bytes,
 }
 
 impl IncomingQuery {
-    pub(super) fn from_url(context: RequestContext, headers: HeaderMap, uri: &Uri) -> Self {
-        Self {
-            context,
-            headers,
-            path: uri.path().to_owned(),
-            query_string: uri.query().unwrap_or_default().to_owned(),
+    /// Reads the parts of a request that `endpoint` declares. Fails with the response for a malformed request.
+    pub(super) async fn read(
+        endpoint: &'static Endpoint,
+        state: ApiState,
+        request: Request,
+    ) -> Result<Self, Response> {
+        let (mut head, body) = request.into_parts();
+        let path_value = match endpoint.path_parameter.map(|parameter| parameter.kind) {
+            None => Ok(String::new()),
+            Some(ParameterKind::FieldName) => {
+                tag_from_uri(&head.uri).ok_or_else(response::not_found)?
+            }
+            Some(_) => match Path::<String>::from_request_parts(&mut head, &state).await {
+                Ok(Path(value)) => Ok(value),
+                Err(rejection) => return Err(rejection.into_response()),
+            },
+        };
+        let mut query = Self {
+            endpoint,
+            context: request_context(&state.executor, &head.extensions),
+            state,
+            headers: head.headers.clone(),
+            uri: head.uri.clone(),
+            path_value,
             form: None,
-            logged_parameters: Vec::new(),
-        }
-    }
+            body: Bytes::new(),
+        };
 
-    pub(super) fn with_logged_parameter(mut self, name: &'static str, value: String) -> Self {
-        self.logged_parameters.push((name, value));
-        self
+        if endpoint.request_body.is_none() {
+            query.form = has_form(&head.headers)?.then_some(body);
+        } else if head.method == Method::POST {
+            let body = Bytes::from_request(Request::from_parts(head, body), &()).await;
+            query.body = body.map_err(|rejection| rejection.into_response())?;
+        } else {
+            return Err(response::plain_text(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "Method Not Allowed",
+            ));
+        }
+        Ok(query)
     }
 }
 
-impl FromRequest<ApiState> for IncomingQuery {
-    type Rejection = Response;
-
-    async fn from_request(request: Request, state: &ApiState) -> Result<Self, Response> {
-        let headers = request.headers();
-        let context = request_context(&state.executor, request.extensions());
-        let mut query = Self::from_url(context, headers.clone(), request.uri());
-        let is_form = |it: &HeaderValue| it.as_bytes().starts_with(FORM);
-        if headers.get(CONTENT_TYPE).is_some_and(is_form) {
-            query.form = Some(request.into_body());
-            return Ok(query);
-        }
-        let is_empty = headers
-            .get(CONTENT_LENGTH)
-            .is_none_or(|length| length == "0");
-        if is_empty && !headers.contains_key(TRANSFER_ENCODING) {
-            return Ok(query);
-        }
-        let words = "a POST query must be a form with the content type `application/x-www-form-urlencoded`\n";
-        Err(response::plain_text(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            words,
-        ))
+/// Returns whether the body of a request is a form. Fails if it has any other body.
+fn has_form(headers: &HeaderMap) -> Result<bool, Response> {
+    let is_form = |it: &HeaderValue| it.as_bytes().starts_with(FORM);
+    if headers.get(CONTENT_TYPE).is_some_and(is_form) {
+        return Ok(true);
     }
+    let is_empty = headers
+        .get(CONTENT_LENGTH)
+        .is_none_or(|length| length == "0");
+    if is_empty && !headers.contains_key(TRANSFER_ENCODING) {
+        return Ok(false);
+    }
+    let words =
+        "a POST query must be a form with the content type `application/x-www-form-urlencoded`\n";
+    Err(response::plain_text(
+        StatusCode::UNSUPPORTED_MEDIA_TYPE,
+        words,
+    ))
 }
 
 /// Reads a posted form, and charges its size to the query's memory `lease`.
@@ -137,9 +145,14 @@ async fn read_form(form: Body, lease: &mut MemoryLease) -> Result<String, QueryE
 
 /// A query that has passed admission control, with its tenants and parameters.
 pub(super) struct AdmittedQuery {
+    pub(super) state: ApiState,
     pub(super) context: RequestContext,
     pub(super) tenants: Vec<TenantId>,
     pub(super) params: Params,
+    /// The value of the endpoint's path parameter, if it has one.
+    pub(super) path_value: String,
+    /// The request's body, if the endpoint declares one.
+    pub(super) body: Bytes,
     pub(super) format: ResponseFormat,
 }
 
@@ -161,11 +174,11 @@ impl AdmittedQuery {
 
     /// Encodes a response by calling `write`. `size` is the size of the message in bytes before this encoding. The
     /// memory for the encoded body stays reserved until the client has received the body.
-    pub(super) async fn encode_response(
+    pub(super) async fn encode_response<T>(
         &self,
         size: usize,
         write: impl FnOnce(ResponseFormat) -> Result<EncodedResponse, QueryError> + Send + 'static,
-    ) -> Result<Response, QueryError> {
+    ) -> QueryResult<T> {
         let (context, form) = (&self.context, self.format);
         let running = context.begin_query(&self.tenants);
         let mut lease = running.handle().new_memory_lease();
@@ -175,31 +188,38 @@ impl AdmittedQuery {
             .run_if_large(running.handle(), size, move || write(form))
             .await?;
         lease.resize(written.body().len())?;
-        Ok(written.map(|body| {
+        let response: Response = written.map(|body| {
             Bytes::from_owner(BodyWithMemoryLease {
                 body,
                 _lease: lease,
             })
             .into()
-        }))
+        });
+        Ok(response.into())
     }
 
     /// Responds with JSON, for a result that has no protobuf form. The result is serialized on the current task, not on
     /// a worker, because the limits of its route keep the result small.
-    pub(super) async fn respond_json(
+    pub(super) async fn respond_json<T: Serialize>(
         &self,
-        response: QueryResponse<impl Serialize>,
-    ) -> Result<Response, QueryError> {
+        response: QueryResponse<T>,
+    ) -> QueryResult<T> {
         let body = serde_json::to_vec(&response.message).map_err(response::encoding_error)?;
         self.respond_raw_json(body, response::metadata_headers(&response))
             .await
     }
 
-    pub(super) async fn respond_raw_json(
+    /// Responds with JSON, for a result that has no warnings and is never marked as partial.
+    pub(super) async fn respond_with<T: Serialize>(&self, result: T) -> QueryResult<T> {
+        self.respond_json(QueryResponse::new(result, Vec::new()))
+            .await
+    }
+
+    pub(super) async fn respond_raw_json<T>(
         &self,
         body: Vec<u8>,
         metadata: HeaderMap,
-    ) -> Result<Response, QueryError> {
+    ) -> QueryResult<T> {
         let size = body.len();
         let write = move |_| {
             Ok(response::with_headers(
@@ -210,10 +230,10 @@ impl AdmittedQuery {
         self.encode_response(size, write).await
     }
 
-    async fn respond_message<T: NamedMessage + 'static>(
+    pub(super) async fn respond_message<T: NamedMessage + 'static>(
         &self,
         response: QueryResponse<T>,
-    ) -> Result<Response, QueryError> {
+    ) -> QueryResult<Protobuf<T>> {
         let size = response.message.encoded_len();
         self.encode_response(size, move |form| response::encode_message(form, &response))
             .await
@@ -233,34 +253,27 @@ impl AsRef<[u8]> for BodyWithMemoryLease {
 }
 
 impl IncomingQuery {
-    /// Runs `work` with the steps that all query routes share: tenancy, the query log, admission,
+    /// Runs `handler` with the steps that all query routes share: tenancy, the query log, admission,
     /// the timeout, cancellation, the check for missing data, and metrics.
-    pub(super) async fn run<F>(
-        self,
-        op: OperationLabel,
-        work: impl FnOnce(AdmittedQuery) -> F,
-    ) -> Response
-    where
-        F: Future<Output = Result<Response, QueryError>>,
-    {
+    pub(super) async fn run(self, op: OperationLabel, handler: QueryHandler) -> Response {
         let Self {
+            endpoint,
+            state,
             mut context,
             headers,
-            path,
-            query_string,
+            uri,
+            path_value,
             form,
-            logged_parameters,
+            body,
         } = self;
         if matches!(op, OperationLabel::Metrics) && missing_data::is_from_grafana(&headers) {
             context = context.with_failure_on_missing_data(true);
         }
-        let describe = |params: &Params| {
-            let extra = logged_parameters.iter();
-            extra.fold(describe_request(&path, params), |request, (name, value)| {
-                request.with_parameter(name, value)
-            })
-        };
-        let mut params = Params::parse(&query_string);
+        let ids = trace_ids_in_body(endpoint, &body).unwrap_or_default();
+        let describe =
+            |params: &Params| describe_request(uri.path(), params).with_parameter(IDS.name, &ids);
+        let query_string = uri.query().unwrap_or_default();
+        let mut params = Params::parse(query_string);
         let tenants = match tenants_or_log_rejection(&context, &headers, || describe(&params)) {
             Ok(tenants) => tenants,
             Err(failure) => return response::from_error(&failure),
@@ -287,13 +300,17 @@ impl IncomingQuery {
         if let Err(failure) = read.check(prepared).and_then(|_| read.admit()) {
             return counted.finish(Err(failure));
         }
-        let call = AdmittedQuery {
+        let call = path_value.map(|path_value| AdmittedQuery {
+            state,
             params,
+            path_value,
+            body,
             format: ResponseFormat::from_accept_header(&headers),
             tenants: read.tenants().to_vec(),
             context: read.context().clone(),
-        };
-        let result = read.run(Box::pin(work(call))).await.and_then(|response| {
+        });
+        let work = Box::pin(async move { handler(call?).await });
+        let result = read.run(work).await.and_then(|response| {
             if !missing_data::is_marked_by_grafana(&headers, response.extensions()) {
                 missing_data::check_result(read.context(), response.headers())?;
             }
@@ -344,112 +361,6 @@ impl Drop for QueryMetricsGuard {
             self.outcome.unwrap_or(true),
         );
     }
-}
-
-async fn search(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Search, async |call: AdmittedQuery| {
-            let longest = call.limits().max_search_duration;
-            let request =
-                request::search::parse(&call.params, call.settings(), call.now(), longest)?;
-            let found = takt_query::search(&call.context, &call.tenants, &request).await?;
-            call.respond_message(found).await
-        })
-        .await
-}
-
-async fn tag_names_v1(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let request =
-                request::tags::parse_names_request(&call.params, call.settings(), call.now())?;
-            let found = takt_query::tag_names(&call.context, &call.tenants, &request).await?;
-            call.respond_message(found.into_v1_response()).await
-        })
-        .await
-}
-
-async fn tag_names_v2(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let request =
-                request::tags::parse_names_request(&call.params, call.settings(), call.now())?;
-            let found = takt_query::tag_names(&call.context, &call.tenants, &request).await?;
-            call.respond_message(found.into_v2_response()).await
-        })
-        .await
-}
-
-async fn tag_values_v1(OriginalUri(uri): OriginalUri, query: IncomingQuery) -> Response {
-    let Some(tag) = tag_from_uri(&uri) else {
-        return response::not_found();
-    };
-    query
-        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let request = request::tags::parse_values_request(
-                &tag?,
-                &call.params,
-                call.settings(),
-                call.now(),
-            )?;
-            let found = takt_query::tag_values_v1(&call.context, &call.tenants, &request).await?;
-            call.respond_message(found).await
-        })
-        .await
-}
-
-async fn tag_values_v2(OriginalUri(uri): OriginalUri, query: IncomingQuery) -> Response {
-    let Some(tag) = tag_from_uri(&uri) else {
-        return response::not_found();
-    };
-    query
-        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let request = request::tags::parse_values_request(
-                &tag?,
-                &call.params,
-                call.settings(),
-                call.now(),
-            )?;
-            let found = takt_query::tag_values_v2(&call.context, &call.tenants, &request).await?;
-            let size = found.message.encoded_len();
-            call.encode_response(size, move |form| response::encode_tag_values(form, &found))
-                .await
-        })
-        .await
-}
-
-async fn query_range(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
-            let longest = call.limits().max_metrics_duration;
-            let request =
-                request::metrics::parse_range(&call.params, call.settings(), call.now(), longest)?;
-            let found = takt_query::query_range(&call.context, &call.tenants, request).await?;
-            let size = found.encoded_len();
-            let scope = call.context.cell_scope();
-            let encode = move |form| response::encode_series(form, scope, &found);
-            call.encode_response(size, encode).await
-        })
-        .await
-}
-
-async fn query_instant(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
-            let longest = call.limits().max_metrics_duration;
-            let request = request::metrics::parse_instant(
-                &call.params,
-                call.settings(),
-                call.now(),
-                longest,
-            )?;
-            let found = takt_query::query_instant(&call.context, &call.tenants, request).await?;
-            let size = found.encoded_len();
-            let scope = call.context.cell_scope();
-            let encode = move |form| response::encode_series(form, scope, &found);
-            call.encode_response(size, encode).await
-        })
-        .await
 }
 
 /// Extracts the tag from `…/search/tag/{tag}/values`. The tag may contain slashes, escaped or not.

@@ -1,28 +1,27 @@
 //! The route that shows what attribute rules would change in stored spans.
 
-use axum::Router;
-use axum::response::Response;
-use axum::routing::get;
-use takt_analysis::RulePreviewRequest;
+use takt_analysis::{RulePreview, RulePreviewRequest};
+use takt_endpoints::parameters::RULES;
+use takt_endpoints::table;
 use takt_query::InvalidRequest;
 
-use super::ApiState;
-use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
+use super::queries::{AdmittedQuery, OperationLabel};
+use super::route::{QueryResult, QueryRoute};
 use crate::request::{query_text, search, time};
 
-pub(super) fn router() -> Router<ApiState> {
-    Router::new().route("/api/attribute-rules/preview", get(preview).post(preview))
+pub(super) fn routes() -> Vec<QueryRoute> {
+    vec![QueryRoute::new(
+        &table::RULE_PREVIEW,
+        OperationLabel::Search,
+        preview,
+    )]
 }
 
-async fn preview(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Search, async |call: AdmittedQuery| {
-            let request = parse_request(&call)?;
-            let preview = takt_analysis::preview_rules(&call.context, &call.tenants, &request);
-            let preview = Box::pin(preview).await?;
-            call.respond_json(preview).await
-        })
-        .await
+async fn preview(call: AdmittedQuery) -> QueryResult<RulePreview> {
+    let request = parse_request(&call)?;
+    let preview = takt_analysis::preview_rules(&call.context, &call.tenants, &request);
+    let preview = Box::pin(preview).await?;
+    call.respond_json(preview).await
 }
 
 fn parse_request(call: &AdmittedQuery) -> Result<RulePreviewRequest, InvalidRequest> {
@@ -34,5 +33,5 @@ fn parse_request(call: &AdmittedQuery) -> Result<RulePreviewRequest, InvalidRequ
         RulePreviewRequest::DEFAULT_TRACES,
         RulePreviewRequest::MAX_TRACES,
     )?;
-    RulePreviewRequest::new(params.get("rules"), query, window, limit)
+    RulePreviewRequest::new(params.get(RULES), query, window, limit)
 }

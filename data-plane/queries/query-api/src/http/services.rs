@@ -1,109 +1,88 @@
 //! The routes that report on services: their statistics, incidents, errors and database statements.
 
-use axum::Router;
-use axum::extract::{Path, State};
-use axum::response::Response;
-use axum::routing::{any, get, post};
-use serde_json::json;
-use takt_analysis::{ServicesRequest, TimelineRequest};
+use takt_analysis::{
+    ErrorReport, IncidentReport, ServiceReport, ServicesRequest, StatementReport, TimelineRequest,
+};
+use takt_endpoints::parameters::{COMPARE, ENVIRONMENT, NAMESPACE, POINTS, SERVICE};
+use takt_endpoints::table;
+use takt_query::InvalidRequest;
 use takt_query::scan::ServiceSelection;
-use takt_query::{InvalidRequest, QueryResponse};
 
-use super::ApiState;
-use super::queries::{AdmittedQuery, IncomingQuery, OperationLabel};
+use super::queries::{AdmittedQuery, OperationLabel};
+use super::route::{QueryResult, QueryRoute};
 use crate::request;
+use crate::results::AcceptedIncident;
 
 /// Maximum number of points in a series.
 const MAX_POINTS: u32 = 240;
 
-pub(super) fn router() -> Router<ApiState> {
-    Router::new()
-        .route("/api/services", any(get_services))
-        .route("/api/incidents", any(get_incidents))
-        .route("/api/incidents/{id}", get(get_incident))
-        .route("/api/incidents/accept/{id}", post(accept_incident))
-        .route("/api/errors", any(get_errors))
-        .route("/api/statements", any(get_statements))
+pub(super) fn routes() -> Vec<QueryRoute> {
+    vec![
+        QueryRoute::new(&table::SERVICES, OperationLabel::Metrics, get_services),
+        QueryRoute::new(&table::INCIDENTS, OperationLabel::Metrics, get_incidents),
+        QueryRoute::new(&table::INCIDENT, OperationLabel::Metadata, get_incident),
+        QueryRoute::new(
+            &table::ACCEPT_INCIDENT,
+            OperationLabel::Metadata,
+            accept_incident,
+        ),
+        QueryRoute::new(&table::ERRORS, OperationLabel::Metrics, get_errors),
+        QueryRoute::new(&table::STATEMENTS, OperationLabel::Search, get_statements),
+    ]
 }
 
-async fn get_services(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
-            let request = parse_services_request(&call)?;
-            let report = takt_analysis::service_report(&call.context, &call.tenants, &request);
-            call.respond_json(Box::pin(report).await?).await
-        })
-        .await
+async fn get_services(call: AdmittedQuery) -> QueryResult<ServiceReport> {
+    let request = parse_services_request(&call)?;
+    let report = takt_analysis::service_report(&call.context, &call.tenants, &request);
+    call.respond_json(Box::pin(report).await?).await
 }
 
-async fn get_incidents(State(state): State<ApiState>, query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
-            let request = parse_timeline_request(&call)?;
-            let report = state
-                .incidents
-                .report(&call.context, &call.tenants, &request);
-            call.respond_json(Box::pin(report).await?).await
-        })
-        .await
+async fn get_incidents(call: AdmittedQuery) -> QueryResult<IncidentReport> {
+    let request = parse_timeline_request(&call)?;
+    let report = call
+        .state
+        .incidents
+        .report(&call.context, &call.tenants, &request);
+    call.respond_json(Box::pin(report).await?).await
 }
 
-async fn get_incident(
-    State(state): State<ApiState>,
-    Path(id): Path<String>,
-    query: IncomingQuery,
-) -> Response {
-    query
-        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let report = state.incidents.get(&call.context, &call.tenants, &id);
-            let response = QueryResponse::new(Box::pin(report).await?, Vec::new());
-            call.respond_json(response).await
-        })
-        .await
+async fn get_incident(call: AdmittedQuery) -> QueryResult<IncidentReport> {
+    let report = call
+        .state
+        .incidents
+        .get(&call.context, &call.tenants, &call.path_value);
+    call.respond_with(Box::pin(report).await?).await
 }
 
-async fn accept_incident(
-    State(state): State<ApiState>,
-    Path(id): Path<String>,
-    query: IncomingQuery,
-) -> Response {
-    query
-        .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let accepted = state.incidents.accept(&call.context, &call.tenants, &id);
-            let message = json!({ "id": id, "accepted": Box::pin(accepted).await? });
-            let response = QueryResponse::new(message, Vec::new());
-            call.respond_json(response).await
-        })
-        .await
+async fn accept_incident(call: AdmittedQuery) -> QueryResult<AcceptedIncident> {
+    let accepted = call
+        .state
+        .incidents
+        .accept(&call.context, &call.tenants, &call.path_value);
+    let accepted = Box::pin(accepted).await?;
+    let id = call.path_value.clone();
+    call.respond_with(AcceptedIncident { accepted, id }).await
 }
 
-async fn get_errors(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
-            let request = parse_timeline_request(&call)?;
-            let report = takt_analysis::error_report(&call.context, &call.tenants, &request);
-            call.respond_json(Box::pin(report).await?).await
-        })
-        .await
+async fn get_errors(call: AdmittedQuery) -> QueryResult<ErrorReport> {
+    let request = parse_timeline_request(&call)?;
+    let report = takt_analysis::error_report(&call.context, &call.tenants, &request);
+    call.respond_json(Box::pin(report).await?).await
 }
 
-async fn get_statements(query: IncomingQuery) -> Response {
-    query
-        .run(OperationLabel::Search, async |call: AdmittedQuery| {
-            let request = parse_timeline_request(&call)?;
-            let report = takt_analysis::statement_report(&call.context, &call.tenants, &request);
-            call.respond_json(Box::pin(report).await?).await
-        })
-        .await
+async fn get_statements(call: AdmittedQuery) -> QueryResult<StatementReport> {
+    let request = parse_timeline_request(&call)?;
+    let report = takt_analysis::statement_report(&call.context, &call.tenants, &request);
+    call.respond_json(Box::pin(report).await?).await
 }
 
 fn parse_services_request(call: &AdmittedQuery) -> Result<ServicesRequest, InvalidRequest> {
     let params = &call.params;
     let points = params
-        .get_u32_in_range("points", 0..=MAX_POINTS)?
+        .get_u32_in_range(POINTS, 0..=MAX_POINTS)?
         .unwrap_or(0);
     let compare = params
-        .get_bool("compare")
+        .get_bool(COMPARE)
         .map_err(|text| {
             InvalidRequest::parameter("compare", format!("`{text}` is not `true` or `false`"))
         })?
@@ -128,13 +107,13 @@ fn parse_timeline_request(call: &AdmittedQuery) -> Result<TimelineRequest, Inval
     Ok(TimelineRequest {
         window: request::metrics::parse_window(params, call.now(), limits.max_metrics_duration)?,
         selection: ServiceSelection {
-            service: params.get("service").map(str::to_owned),
+            service: params.get(SERVICE).map(str::to_owned),
             // An empty value counts here, because it selects the services without a namespace.
             namespace: params
                 .iter()
-                .find(|(name, _)| *name == "namespace")
+                .find(|(name, _)| *name == NAMESPACE.name)
                 .map(|(_, value)| value.to_owned()),
-            environment: params.get("environment").map(str::to_owned),
+            environment: params.get(ENVIRONMENT).map(str::to_owned),
         },
         filter: filter.map(str::to_owned),
     })

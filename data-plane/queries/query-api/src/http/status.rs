@@ -5,13 +5,15 @@ use std::fmt::Write as _;
 
 use axum::extract::{Path, Query, State};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
-use axum::routing::any;
 use axum::{Json, Router};
 use chrono::DateTime;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, StatusCode};
-use serde::Serialize;
+use takt_endpoints::parameters::CONFIG_MODE;
+use takt_endpoints::responses::{BuildInfo, TenantList, TenantOverrides};
+use takt_endpoints::table;
 use takt_follower::View;
+use takt_gateway::EndpointRouter as _;
 use takt_model::attribute_rules::RULES_FIELD;
 use takt_model::{Limits, TenantId, UnixNano};
 
@@ -37,122 +39,43 @@ pub struct StatusPages {
     pub config: PageRenderer,
 }
 
-/// The response of `/api/status/buildinfo`. Grafana enables features according to `version`.
-#[derive(Debug, Clone, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BuildInfo {
-    pub version: String,
-    pub revision: String,
-    pub branch: String,
-    pub build_user: String,
-    pub build_date: String,
-    pub go_version: String,
-}
-
-/// The routes that `/status/endpoints` lists, in order, each with its `route` label in the request metrics.
-const ROUTES: &[(&str, &str)] = &[
-    ("/api/traces/{id}", "api_traces_traceid"),
-    ("/api/v2/traces/{id}", "api_v2_traces_traceid"),
-    ("/api/v2/traces/diff", "api_v2_traces_diff"),
-    ("/api/v2/traces/{id}/analysis", "api_v2_traces_analysis"),
-    ("/api/latency/compare", "api_latency_compare"),
-    ("/api/search", "api_search"),
-    ("/api/v2/find", "api_v2_find"),
-    ("/api/search/tags", "api_search_tags"),
-    ("/api/v2/search/tags", "api_v2_search_tags"),
-    ("/api/search/tag/{*rest}", "api_search_tag_tagname_values"),
-    (
-        "/api/v2/search/tag/{*rest}",
-        "api_v2_search_tag_tagname_values",
-    ),
-    ("/api/metrics/query_range", "api_metrics_query_range"),
-    ("/api/metrics/query", "api_metrics_query"),
-    ("/api/differences", "api_differences"),
-    (
-        "/api/attribute-rules/preview",
-        "api_attribute_rules_preview",
-    ),
-    ("/api/services", "api_services"),
-    ("/api/incidents", "api_incidents"),
-    ("/api/incidents/{id}", "api_incidents_id"),
-    ("/api/incidents/accept/{id}", "api_incidents_accept_id"),
-    ("/api/errors", "api_errors"),
-    ("/api/statements", "api_statements"),
-    ("/api/refusals", "api_refusals"),
-    ("/api/sampling/anomalies", "api_sampling_anomalies"),
-    ("/api/sampling/days", "api_sampling_days"),
-    ("/api/sampling/decisions", "api_sampling_decisions"),
-    ("/api/sampling/explain", "api_sampling_explain"),
-    ("/api/sampling/explain/{id}", "api_sampling_explain_id"),
-    ("/api/sampling/restore", "api_sampling_restore"),
-    ("/api/sampling/restore/{id}", "api_sampling_restore_id"),
-    ("/api/sampling/simulate", "api_sampling_simulate"),
-    ("/api/mcp", "api_mcp"),
-    ("/api/echo", "api_echo"),
-    ("/api/status/buildinfo", "api_status_buildinfo"),
-    ("/", "home"),
-    ("/ready", "ready"),
-    ("/metrics", "metrics"),
-    ("/usage_metrics", "usage_metrics"),
-    ("/status", "status"),
-    ("/status/version", "status_version"),
-    ("/status/services", "status_services"),
-    ("/status/endpoints", "status_endpoints"),
-    ("/status/config", "status_config"),
-    ("/status/runtime_config", "status_runtime_config"),
-    ("/status/overrides", "status_overrides"),
-    ("/status/queries", "status_queries"),
-    ("/status/settled", "status_settled"),
-];
-
-/// Returns the `route` metric label for a matched path, or `other`. Routes that Tempo also has use Tempo's labels, so
-/// that Tempo's dashboards work.
-pub(super) fn route_metric_label(matched: &str) -> &'static str {
-    let known = ROUTES.iter().filter(|(route, _)| matched.ends_with(route));
-    // The path may start with the API prefix, so routes are matched as suffixes. The longest match wins.
-    known
-        .max_by_key(|(route, _)| route.len())
-        .map_or("other", |(_, name)| name)
-}
-
 pub(super) fn router() -> Router<ApiState> {
     Router::new()
-        .route(
-            "/api/status/buildinfo",
-            any(async |State(state): State<ApiState>| Json(state.pages.build.clone())),
-        )
-        .route("/", any(home))
-        .route("/ready", any(ready))
-        .route("/metrics", any(metrics))
-        .route(
-            "/usage_metrics",
-            any(async |State(state): State<ApiState>| {
+        .endpoint(&table::BUILD_INFO, async |State(state): State<ApiState>| {
+            Json(state.pages.build.clone())
+        })
+        .endpoint(&table::HOME, home)
+        .endpoint(&table::READY, ready)
+        .endpoint(&table::METRICS, metrics)
+        .endpoint(
+            &table::USAGE_METRICS,
+            async |State(state): State<ApiState>| {
                 text_page(state.executor.cost_attribution_metrics())
-            }),
+            },
         )
-        .route("/status", any(full_status))
-        .route(
-            "/status/version",
-            any(async |State(state): State<ApiState>| text_page(version_text(&state))),
+        .endpoint(&table::STATUS, full_status)
+        .endpoint(
+            &table::STATUS_VERSION,
+            async |State(state): State<ApiState>| text_page(version_text(&state)),
         )
-        .route(
-            "/status/services",
-            any(async |State(state): State<ApiState>| text_page((state.pages.services)())),
+        .endpoint(
+            &table::STATUS_SERVICES,
+            async |State(state): State<ApiState>| text_page((state.pages.services)()),
         )
-        .route(
-            "/status/endpoints",
-            any(async |State(state): State<ApiState>| text_page(endpoints_text(&state))),
+        .endpoint(
+            &table::STATUS_ENDPOINTS,
+            async |State(state): State<ApiState>| text_page(endpoints_text(&state)),
         )
-        .route(
-            "/status/config",
-            any(async |State(state): State<ApiState>| text_page(config_text(&state))),
+        .endpoint(
+            &table::STATUS_CONFIG,
+            async |State(state): State<ApiState>| text_page(config_text(&state)),
         )
-        .route("/status/runtime_config", any(runtime_config))
-        .route("/status/overrides", any(list_overrides))
-        .route("/status/overrides/{tenant}", any(tenant_overrides))
-        .route(
-            "/status/queries",
-            any(async |State(state): State<ApiState>| Json(state.executor.recorder().slowest())),
+        .endpoint(&table::RUNTIME_CONFIG, runtime_config)
+        .endpoint(&table::OVERRIDES, list_overrides)
+        .endpoint(&table::TENANT_OVERRIDES, tenant_overrides)
+        .endpoint(
+            &table::SLOWEST_QUERIES,
+            async |State(state): State<ApiState>| Json(state.executor.recorder().slowest()),
         )
 }
 
@@ -213,7 +136,9 @@ async fn runtime_config(
     State(state): State<ApiState>,
     Query(query): Query<BTreeMap<String, String>>,
 ) -> Response {
-    let diff = query.get("mode").is_some_and(|mode| mode == "diff");
+    let diff = query
+        .get(CONFIG_MODE.name)
+        .is_some_and(|mode| mode == "diff");
     text_page(tenant_limits_yaml(&state.executor.view(), diff))
 }
 
@@ -228,18 +153,14 @@ fn version_text(state: &ApiState) -> String {
 }
 
 fn endpoints_text(state: &ApiState) -> String {
-    let prefix = state
-        .executor
-        .settings()
-        .http_api_prefix
-        .trim_end_matches('/');
-    ROUTES.iter().fold(String::new(), |mut out, (route, _)| {
-        let prefix = if route.starts_with("/api/") && *route != "/api/status/buildinfo" {
-            prefix
+    let listed = table::ALL.iter().filter(|it| it.label.is_some());
+    listed.fold(String::new(), |mut out, endpoint| {
+        let prefix = if endpoint.is_prefixed {
+            state.api_prefix()
         } else {
             ""
         };
-        let _ = writeln!(out, "{prefix}{}", route.replace("{*rest}", "{name}/values"));
+        let _ = writeln!(out, "{prefix}{}", endpoint.path.replace('*', ""));
         out
     })
 }
@@ -289,10 +210,10 @@ fn redacted_limits(limits: &Limits) -> Vec<(&'static str, String)> {
 
 async fn list_overrides(State(state): State<ApiState>, headers: HeaderMap) -> Response {
     let view = state.executor.view();
-    let tenants: Vec<&str> = view.tenants.keys().map(TenantId::as_str).collect();
+    let tenants = Vec::from_iter(view.tenants.keys().map(|it| it.as_str().to_owned()));
     if accepts_media_type(&headers, "application/json") {
         let now = rfc3339(state.executor.now());
-        return Json(serde_json::json!({ "now": now, "tenants": tenants })).into_response();
+        return Json(TenantList { now, tenants }).into_response();
     }
     let rows = tenants.iter().fold(String::new(), |mut out, tenant| {
         let escaped = escape_html(tenant);
@@ -330,13 +251,13 @@ async fn tenant_overrides(
     );
     let using_default = !view.tenants.contains_key(&tenant);
     if accepts_media_type(&headers, "application/json") {
-        return Json(serde_json::json!({
-            "now": rfc3339(state.executor.now()),
-            "tenant": tenant.as_str(),
-            "user_configurable_overrides": "",
-            "runtime_overrides": limits,
-            "using_default_or_wildcard_runtime_overrides": using_default,
-        }))
+        return Json(TenantOverrides {
+            now: rfc3339(state.executor.now()),
+            runtime_overrides: limits,
+            tenant: tenant.as_str().to_owned(),
+            user_configurable_overrides: String::new(),
+            using_default_or_wildcard_runtime_overrides: using_default,
+        })
         .into_response();
     }
     html_page(
@@ -385,15 +306,5 @@ mod tests {
         };
         let shown = (RULES_FIELD, rules.replace("Ada Byron", "<secret>"));
         assert!(redacted_limits(&limits).contains(&shown));
-    }
-
-    #[test]
-    fn routes_have_tempos_names_under_any_prefix() {
-        assert_eq!(route_metric_label("/api/search"), "api_search");
-        assert_eq!(
-            route_metric_label("/tempo/api/v2/search/tag/{*rest}"),
-            "api_v2_search_tag_tagname_values"
-        );
-        assert_eq!(route_metric_label("/status/overrides/{tenant}"), "other");
     }
 }

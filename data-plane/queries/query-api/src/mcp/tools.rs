@@ -4,6 +4,7 @@ mod requests;
 
 use rmcp::model::{JsonObject, Tool as Definition, ToolAnnotations};
 use serde_json::{Value as Json, json};
+use takt_endpoints::{Endpoint, Parameter, parameters, table};
 use takt_model::named;
 use takt_trace_view::diff::DiffFormat;
 
@@ -58,6 +59,26 @@ impl Tool {
             Self::Incidents => ("incidents", "1"),
             Self::DocsTraceql | Self::DocsConfig => ("documentation", "1"),
         }
+    }
+
+    /// Returns the endpoint that a call of the tool goes to. The documents have none.
+    fn endpoint(self) -> Option<&'static Endpoint> {
+        Some(match self {
+            Self::Search => &table::SEARCH,
+            Self::MetricsInstant => &table::METRICS_INSTANT,
+            Self::MetricsRange => &table::METRICS_RANGE,
+            Self::FindValue => &table::FIND,
+            Self::GetTrace => &table::TRACE_V2,
+            Self::TraceDiff => &table::TRACE_DIFF,
+            Self::Differences => &table::DIFFERENCES,
+            Self::AnalyzeTrace => &table::TRACE_ANALYSIS,
+            Self::CompareLatency => &table::LATENCY_COMPARISON,
+            Self::AttributeNames => &table::TAG_NAMES_V2,
+            Self::AttributeValues => &table::TAG_VALUES_V2,
+            Self::Services => &table::SERVICES,
+            Self::Incidents => &table::INCIDENTS,
+            Self::DocsTraceql | Self::DocsConfig => return None,
+        })
     }
 
     const fn description(self) -> &'static str {
@@ -134,140 +155,129 @@ impl Tool {
     }
 
     /// Returns the tool's own arguments, followed by those that select a part of a large result.
-    fn arguments(self) -> Vec<ArgumentDefinition> {
+    fn arguments(self) -> Vec<Argument> {
         let mut arguments = self.own_arguments();
         if !matches!(self, Self::DocsTraceql | Self::DocsConfig) {
-            arguments.push(ArgumentDefinition::optional(
+            arguments.push(Argument::optional(
                 "result_path",
                 "Return only this part of the result, as a JSON pointer. Copy it from a marker in a shortened result.",
             ));
         }
-        arguments.push(ArgumentDefinition::optional(
+        arguments.push(Argument::optional(
             "result_offset",
             "Where to continue a shortened result. Copy it from a marker in that result.",
         ));
         arguments
     }
 
-    fn own_arguments(self) -> Vec<ArgumentDefinition> {
+    fn own_arguments(self) -> Vec<Argument> {
         const ID: &str = "A trace id in hex.";
         const SEARCHED: &str = "Start or end of the time range in which to look for the trace, in RFC 3339 format. Set both or neither.";
         let queried = || {
             vec![
-                ArgumentDefinition::required("query", "The TraceQL query."),
-                ArgumentDefinition::optional("start", START),
-                ArgumentDefinition::optional("end", END),
+                Argument::required("query", "The TraceQL query.").sent_as(parameters::Q),
+                Argument::optional("start", START).sent_as(parameters::START),
+                Argument::optional("end", END).sent_as(parameters::END),
             ]
         };
         match self {
             Self::Search | Self::MetricsInstant | Self::MetricsRange => queried(),
             Self::FindValue => vec![
-                ArgumentDefinition::required("value", "The trace ID or attribute value."),
-                ArgumentDefinition::optional("start", SEARCHED),
-                ArgumentDefinition::optional("end", SEARCHED),
+                Argument::required("value", "The trace ID or attribute value.").sent_as(parameters::VALUE),
+                Argument::optional("start", SEARCHED).sent_as(parameters::START),
+                Argument::optional("end", SEARCHED).sent_as(parameters::END),
             ],
             Self::GetTrace => vec![
-                ArgumentDefinition::required("trace_id", ID),
-                ArgumentDefinition::optional("filter-query", "Return only the spans that match this spanset filter, such as { status = error }."),
+                Argument::required("trace_id", ID).sent_as(parameters::TRACE_ID),
+                Argument::optional("filter-query", "Return only the spans that match this spanset filter, such as { status = error }.").sent_as(parameters::Q),
             ],
-            Self::AnalyzeTrace => vec![ArgumentDefinition::required("trace_id", ID)],
+            Self::AnalyzeTrace => vec![Argument::required("trace_id", ID).sent_as(parameters::TRACE_ID)],
             Self::CompareLatency => vec![
-                ArgumentDefinition::optional("query", "A TraceQL search that selects the traces. Defaults to all traces."),
-                ArgumentDefinition::optional("start", START),
-                ArgumentDefinition::optional("end", END),
-                ArgumentDefinition::optional("baseline_query", "A TraceQL search that selects the baseline's traces. If set, the baseline's time range defaults to the same range."),
-                ArgumentDefinition::optional("baseline_start", "Start of the baseline's time range, in RFC 3339 format. Requires baseline_end."),
-                ArgumentDefinition::optional("baseline_end", "End of the baseline's time range, in RFC 3339 format. Requires baseline_start."),
+                Argument::optional("query", "A TraceQL search that selects the traces. Defaults to all traces.").sent_as(parameters::Q),
+                Argument::optional("start", START).sent_as(parameters::START),
+                Argument::optional("end", END).sent_as(parameters::END),
+                Argument::optional("baseline_query", "A TraceQL search that selects the baseline's traces. If set, the baseline's time range defaults to the same range.").sent_as(parameters::BASELINE_Q),
+                Argument::optional("baseline_start", "Start of the baseline's time range, in RFC 3339 format. Requires baseline_end.").sent_as(parameters::BASELINE_START),
+                Argument::optional("baseline_end", "End of the baseline's time range, in RFC 3339 format. Requires baseline_start.").sent_as(parameters::BASELINE_END),
             ],
             Self::TraceDiff => vec![
-                ArgumentDefinition::required("base_trace_id", ID),
-                ArgumentDefinition::required("compare_trace_id", ID),
-                ArgumentDefinition::optional("base_start", SEARCHED),
-                ArgumentDefinition::optional("base_end", SEARCHED),
-                ArgumentDefinition::optional("compare_start", SEARCHED),
-                ArgumentDefinition::optional("compare_end", SEARCHED),
-                ArgumentDefinition::optional("format", "The output format. Defaults to the composed format: a summary with the changes attached.")
+                Argument::required("base_trace_id", ID),
+                Argument::required("compare_trace_id", ID),
+                Argument::optional("base_start", SEARCHED),
+                Argument::optional("base_end", SEARCHED),
+                Argument::optional("compare_start", SEARCHED),
+                Argument::optional("compare_end", SEARCHED),
+                Argument::optional("format", "The output format. Defaults to the composed format: a summary with the changes attached.")
                     .with_allowed_values(DiffFormat::ALL.map(DiffFormat::name)),
             ],
             Self::Differences => vec![
-                ArgumentDefinition::optional("selection", "A spanset filter that selects the spans, such as { duration > 2s }. Required unless the selection has a time range."),
-                ArgumentDefinition::optional("query", "A TraceQL search that matches all spans to compare, such as { kind = server }. Defaults to all spans."),
-                ArgumentDefinition::optional("start", START),
-                ArgumentDefinition::optional("end", END),
-                ArgumentDefinition::optional("selection_start", "Select only spans that start after this time, in RFC 3339 format. Requires selection_end."),
-                ArgumentDefinition::optional("selection_end", "Select only spans that start at or before this time, in RFC 3339 format. Requires selection_start."),
-                ArgumentDefinition::optional("sample_spans", "Approximate number of stored spans to read. Defaults to 1000000; 0 reads all."),
+                Argument::optional("selection", "A spanset filter that selects the spans, such as { duration > 2s }. Required unless the selection has a time range.").sent_as(parameters::SELECTION),
+                Argument::optional("query", "A TraceQL search that matches all spans to compare, such as { kind = server }. Defaults to all spans.").sent_as(parameters::Q),
+                Argument::optional("start", START).sent_as(parameters::START),
+                Argument::optional("end", END).sent_as(parameters::END),
+                Argument::optional("selection_start", "Select only spans that start after this time, in RFC 3339 format. Requires selection_end.").sent_as(parameters::SELECTION_START),
+                Argument::optional("selection_end", "Select only spans that start at or before this time, in RFC 3339 format. Requires selection_start.").sent_as(parameters::SELECTION_END),
+                Argument::optional("sample_spans", "Approximate number of stored spans to read. Defaults to 1000000; 0 reads all.").sent_as(parameters::SAMPLE_SPANS),
             ],
-            Self::AttributeNames => vec![ArgumentDefinition::optional(
+            Self::AttributeNames => vec![Argument::optional(
                 "scope",
                 "One of span, resource, event, link, instrumentation, intrinsic. Defaults to all scopes.",
-            )],
+            ).sent_as(parameters::SCOPE)],
             Self::AttributeValues => vec![
-                ArgumentDefinition::required(
+                Argument::required(
                     "name",
                     "The attribute with its scope, such as span.http.method.",
-                ),
-                ArgumentDefinition::optional(
+                ).sent_as(parameters::TAG),
+                Argument::optional(
                     "filter-query",
                     "Return only values from spans that match this filter. Must be one spanset filter, which may use && and ||, such as { resource.service.name = \"cart\" }.",
-                ),
+                ).sent_as(parameters::Q),
             ],
             Self::Services => vec![
-                ArgumentDefinition::optional("service", "Return only this service, with its operations, versions, error groups, callers and callees."),
-                ArgumentDefinition::optional("namespace", "Return only the services of this namespace (service.namespace)."),
-                ArgumentDefinition::optional("environment", "Count only this environment, such as production. The result lists all environments."),
-                ArgumentDefinition::optional("start", START),
-                ArgumentDefinition::optional("end", END),
+                Argument::optional("service", "Return only this service, with its operations, versions, error groups, callers and callees.").sent_as(parameters::SERVICE),
+                Argument::optional("namespace", "Return only the services of this namespace (service.namespace).").sent_as(parameters::NAMESPACE),
+                Argument::optional("environment", "Count only this environment, such as production. The result lists all environments.").sent_as(parameters::ENVIRONMENT),
+                Argument::optional("start", START).sent_as(parameters::START),
+                Argument::optional("end", END).sent_as(parameters::END),
             ],
-            Self::Incidents => incident_arguments(),
+            Self::Incidents => vec![
+                Argument::optional("query", "A TraceQL filter that selects the spans. Defaults to all spans.").sent_as(parameters::Q),
+                Argument::optional("service", "Return only the incidents of this service.").sent_as(parameters::SERVICE),
+                Argument::optional("namespace", "Return only the incidents of this namespace (service.namespace).").sent_as(parameters::NAMESPACE),
+                Argument::optional("environment", "Count only this environment, such as production.").sent_as(parameters::ENVIRONMENT),
+                Argument::optional("start", START).sent_as(parameters::START),
+                Argument::optional("end", END).sent_as(parameters::END),
+            ],
             Self::DocsTraceql => vec![
-                ArgumentDefinition::required("name", "The name of the document to read.")
+                Argument::required("name", "The name of the document to read.")
                     .with_allowed_values(Document::TRACEQL.map(|(name, _)| name)),
             ],
             Self::DocsConfig => vec![
-                ArgumentDefinition::required("name", "The name of the document to read.")
+                Argument::required("name", "The name of the document to read.")
                     .with_allowed_values(Document::CONFIG.map(|(name, _)| name)),
             ],
         }
     }
 }
 
-fn incident_arguments() -> Vec<ArgumentDefinition> {
-    let arguments = [
-        (
-            "query",
-            "A TraceQL filter that selects the spans. Defaults to all spans.",
-        ),
-        ("service", "Return only the incidents of this service."),
-        (
-            "namespace",
-            "Return only the incidents of this namespace (service.namespace).",
-        ),
-        (
-            "environment",
-            "Count only this environment, such as production.",
-        ),
-        ("start", START),
-        ("end", END),
-    ];
-    Vec::from(arguments.map(|(name, about)| ArgumentDefinition::optional(name, about)))
-}
-
 /// The definition of a tool's argument. The schema declares every argument as a string.
-struct ArgumentDefinition {
+struct Argument {
     name: &'static str,
     description: &'static str,
     required: bool,
     one_of: Vec<&'static str>,
+    /// The parameter of the tool's endpoint that gets the value. Its kind decides which values are valid.
+    parameter: Option<Parameter>,
 }
 
-impl ArgumentDefinition {
+impl Argument {
     fn required(name: &'static str, description: &'static str) -> Self {
         Self {
             name,
             description,
             required: true,
             one_of: Vec::new(),
+            parameter: None,
         }
     }
 
@@ -275,6 +285,13 @@ impl ArgumentDefinition {
         Self {
             required: false,
             ..Self::required(name, about)
+        }
+    }
+
+    fn sent_as(self, parameter: Parameter) -> Self {
+        Self {
+            parameter: Some(parameter),
+            ..self
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use takt_analysis::DifferencesRequest;
+use takt_endpoints::parameters::{LIMIT, SAMPLE_SPANS, SELECTION, SELECTION_END, SELECTION_START};
 use takt_model::{TimeRange, UnixNano};
 use takt_query::{InvalidRequest, Settings};
 
@@ -21,8 +22,8 @@ pub(crate) fn parse(
     max_duration: Duration,
 ) -> Result<DifferencesRequest, InvalidRequest> {
     let max_bytes = settings.max_query_expression_size_bytes;
-    let selection = check_query_length(params.get("selection"), max_bytes)?;
-    let selection_window = params.time_range("selectionStart", "selectionEnd")?;
+    let selection = check_query_length(params.get(SELECTION), max_bytes)?;
+    let selection_window = params.time_range(SELECTION_START, SELECTION_END)?;
     if selection.is_none() && selection_window.is_none() {
         return Err(InvalidRequest::message(
             "select spans with `selection`, such as `{ status = error }`, or with a start and an end for the selection",
@@ -38,9 +39,9 @@ pub(crate) fn parse(
             "the selection is outside the time range; set `start` and `end` so that they include it",
         ));
     }
-    let limit = params.get_u32_in_range("limit", 1..=MAX_LIMIT)?;
+    let limit = params.get_u32_in_range(LIMIT, 1..=MAX_LIMIT)?;
     let sample_spans = params
-        .get_u32("sampleSpans")?
+        .get_u32(SAMPLE_SPANS)?
         .unwrap_or(DEFAULT_SAMPLE_SPANS);
     Ok(DifferencesRequest {
         query: query_text(params, max_bytes)?

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use takt_analysis::{LatencyComparisonRequest, TraceSetQuery};
+use takt_endpoints::parameters::{BASELINE_END, BASELINE_Q, BASELINE_START, LIMIT};
 use takt_model::{TimeRange, UnixNano};
 use takt_query::request::RequestWindow;
 use takt_query::{InvalidRequest, Settings};
@@ -24,7 +25,7 @@ pub(crate) fn parse(
 ) -> Result<LatencyComparisonRequest, InvalidRequest> {
     let max_bytes = settings.max_query_expression_size_bytes;
     let query = query_text(params, max_bytes)?.unwrap_or("{}");
-    let baseline_query = check_query_length(params.get("baselineQ"), max_bytes)?;
+    let baseline_query = check_query_length(params.get(BASELINE_Q), max_bytes)?;
     for (name, text) in [("q", Some(query)), ("baselineQ", baseline_query)] {
         text.map_or(Ok(()), |text| ensure_search_query(name, text))?;
     }
@@ -33,7 +34,7 @@ pub(crate) fn parse(
         let text = "a comparison needs a time range: set `start` and `end`, or `since`";
         return Err(InvalidRequest::message(text));
     };
-    let baseline_range = match params.time_range("baselineStart", "baselineEnd")? {
+    let baseline_range = match params.time_range(BASELINE_START, BASELINE_END)? {
         Some(range) if !max_duration.is_zero() && range.end.since(range.start) > max_duration => {
             let limit = time::format_go_duration(max_duration);
             let text = format!("the baseline's time range is longer than the limit of {limit}");
@@ -46,7 +47,7 @@ pub(crate) fn parse(
             end: range.start,
         },
     };
-    let sample_size = params.get_u32_in_range("limit", SAMPLE_SIZES)?;
+    let sample_size = params.get_u32_in_range(LIMIT, SAMPLE_SIZES)?;
     Ok(LatencyComparisonRequest {
         baseline: TraceSetQuery {
             query: baseline_query.unwrap_or(query).to_owned(),

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use takt_endpoints::parameters::{END, EXEMPLARS, MAX_SERIES, SINCE, START, STEP};
 use takt_model::{TimeRange, UnixNano};
 use takt_query::request::MetricsRequest;
 use takt_query::{InvalidRequest, Settings};
@@ -33,8 +34,8 @@ pub fn parse_range(
     let query = required_query(params, settings)?;
     let window = parse_window(params, now, max_duration)?;
     let limits = &settings.metrics;
-    let exemplars = params.get_u32("exemplars")?;
-    let max_series = params.get_u32("maxSeries")?.unwrap_or(0);
+    let exemplars = params.get_u32(EXEMPLARS)?;
+    let max_series = params.get_u32(MAX_SERIES)?.unwrap_or(0);
     let step = parse_step(params)?.unwrap_or_else(|| default_step(window));
     check_interval_count(window, step, limits.max_intervals)?;
     Ok(MetricsRequest {
@@ -88,8 +89,8 @@ pub(crate) fn parse_window(
     now: UnixNano,
     max_duration: Duration,
 ) -> Result<TimeRange, InvalidRequest> {
-    let end = params.timestamp("end")?.unwrap_or(now);
-    let start = match (params.timestamp("start")?, params.duration("since")?) {
+    let end = params.timestamp(END)?.unwrap_or(now);
+    let start = match (params.timestamp(START)?, params.duration(SINCE)?) {
         (Some(start), _) => start,
         (None, since) => end.min(now).minus(since.unwrap_or(DEFAULT_LOOKBACK)),
     };
@@ -111,7 +112,7 @@ pub(crate) fn parse_window(
 
 /// Parses `step`, a number of seconds or a duration, into nanoseconds. Returns `None` if it is absent or zero.
 fn parse_step(params: &Params) -> Result<Option<u64>, InvalidRequest> {
-    let Some(text) = params.get("step") else {
+    let Some(text) = params.get(STEP) else {
         return Ok(None);
     };
     let step = match text.parse::<f64>() {
@@ -121,7 +122,7 @@ fn parse_step(params: &Params) -> Result<Option<u64>, InvalidRequest> {
                 format!("`{text}` is not a positive number of seconds"),
             )
         })?,
-        Err(_) => params.duration("step")?.unwrap_or_default(),
+        Err(_) => params.duration(STEP)?.unwrap_or_default(),
     };
     let nanos = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX);
     Ok((nanos > 0).then_some(nanos))

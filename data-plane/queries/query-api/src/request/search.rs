@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use takt_endpoints::parameters::{END, LIMIT, MAX_DURATION, MIN_DURATION, PAGE, SPSS, START, TAGS};
+use takt_endpoints::table::SEARCH;
 use takt_model::{STATUSES, UnixNano};
 use takt_query::request::{LegacyTagSearch, SearchCriteria, TraceSearchRequest};
 use takt_query::{InvalidRequest, Settings};
@@ -10,24 +12,12 @@ use takt_query::{InvalidRequest, Settings};
 use super::{logfmt, query_text, time};
 use crate::params::Params;
 
-/// Query parameters that are not search tags. Very old clients send each tag as its own query parameter, so other
-/// parameters can be read as tags.
-const RESERVED: [&str; 15] = [
-    "q",
-    "query",
-    "tags",
-    "start",
-    "end",
-    "since",
-    "limit",
-    "spss",
-    "minDuration",
-    "maxDuration",
+/// The parameters of Tempo's search that have no effect in Takt.
+const IGNORED: [&str; 4] = [
     "skip_ast_transformations",
     "most_recent",
     "rf1_after",
     "mode",
-    "page",
 ];
 
 /// Parses the parameters of a search. `longest` limits the length of the time range, unless it is zero.
@@ -44,7 +34,7 @@ pub fn parse(
     let window = time::parse_search_window(params, now, longest)?;
     let limits = &settings.search;
     let limit = parse_limit(params, limits.default_result_limit, limits.max_result_limit)?;
-    let spans_per_set = match params.get_u32("spss")? {
+    let spans_per_set = match params.get_u32(SPSS)? {
         None => limits.default_spans_per_span_set,
         // Zero requests all spans, up to the configured limit. The response's `matched` field has the full count.
         Some(0) => limits.max_spans_per_span_set,
@@ -63,13 +53,13 @@ pub fn parse(
         window,
         limit,
         spans_per_set,
-        page: params.get("page").map(str::to_owned),
+        page: params.get(PAGE).map(str::to_owned),
     })
 }
 
 fn parse_criteria(params: &Params, settings: &Settings) -> Result<SearchCriteria, InvalidRequest> {
     let query = query_text(params, settings.max_query_expression_size_bytes)?;
-    match (query, params.get("tags")) {
+    match (query, params.get(TAGS)) {
         (Some(_), Some(_)) => Err(InvalidRequest::message(
             "invalid request: can't specify tags and q in the same query",
         )),
@@ -103,12 +93,14 @@ fn parse_tags(text: &str) -> Result<BTreeMap<String, String>, InvalidRequest> {
 /// Reads tags from plain query parameters, as clients that predate the `tags` parameter send them. Returns no tags if
 /// the request has a `start` or `end`, because such a client is assumed to be newer.
 fn tags_from_params(params: &Params) -> BTreeMap<String, String> {
-    if params.timestamp("start") != Ok(None) || params.timestamp("end") != Ok(None) {
+    if params.timestamp(START) != Ok(None) || params.timestamp(END) != Ok(None) {
         return BTreeMap::new();
     }
+    let is_reserved =
+        |name: &str| IGNORED.contains(&name) || SEARCH.parameters.iter().any(|it| it.name == name);
     params
         .iter()
-        .filter(|(name, value)| !RESERVED.contains(name) && !value.is_empty())
+        .filter(|(name, value)| !is_reserved(name) && !value.is_empty())
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }
@@ -148,8 +140,8 @@ fn parse_legacy_search(
     }
     normalize_status(&mut tags)?;
     // Zero means no limit. Jaeger's UI sends it for a field that was left empty.
-    let min_duration = params.duration("minDuration")?.filter(|it| !it.is_zero());
-    let max_duration = params.duration("maxDuration")?.filter(|it| !it.is_zero());
+    let min_duration = params.duration(MIN_DURATION)?.filter(|it| !it.is_zero());
+    let max_duration = params.duration(MAX_DURATION)?.filter(|it| !it.is_zero());
     if let (Some(min), Some(max)) = (min_duration, max_duration)
         && max < min
     {
@@ -165,7 +157,7 @@ fn parse_legacy_search(
 }
 
 pub(crate) fn parse_limit(params: &Params, default: u32, max: u32) -> Result<u32, InvalidRequest> {
-    match params.get_u32("limit")? {
+    match params.get_u32(LIMIT)? {
         None => Ok(default),
         Some(0) => Err(InvalidRequest::message(
             "invalid limit: must be a positive number",

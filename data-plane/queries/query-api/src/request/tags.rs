@@ -1,5 +1,6 @@
 //! The parameters of `/api/search/tags` and `/api/search/tag/{name}/values`, in API versions 1 and 2.
 
+use takt_endpoints::parameters::{LIMIT, MAX_STALE_VALUES, SCOPE};
 use takt_model::UnixNano;
 use takt_query::request::{TagNamesRequest, TagScopeParam, TagValuesRequest};
 use takt_query::{InvalidRequest, Settings};
@@ -25,12 +26,12 @@ pub(crate) fn parse_names_request(
     now: UnixNano,
 ) -> Result<TagNamesRequest, InvalidRequest> {
     // Validated for compatibility with Tempo, but unused: Takt does not stop early when it finds no new values.
-    params.get_u32("maxStaleValues")?;
+    params.get_u32(MAX_STALE_VALUES)?;
     Ok(TagNamesRequest {
-        scope: parse_scope(params.get("scope"))?,
+        scope: parse_scope(params.get(SCOPE))?,
         query: query_text(params, settings.max_query_expression_size_bytes)?.map(str::to_owned),
         window: time::parse_lookup_window(params, now)?,
-        limit: params.get_u32("limit")?.unwrap_or(0),
+        limit: params.get_u32(LIMIT)?.unwrap_or(0),
     })
 }
 
@@ -49,12 +50,12 @@ pub(crate) fn parse_values_request(
             "please provide a non-empty tagName",
         ));
     }
-    params.get_u32("maxStaleValues")?;
+    params.get_u32(MAX_STALE_VALUES)?;
     Ok(TagValuesRequest {
         tag: tag.to_owned(),
         query: query_text(params, settings.max_query_expression_size_bytes)?.map(str::to_owned),
         window: time::parse_lookup_window(params, now)?,
-        limit: params.get_u32("limit")?.unwrap_or(0),
+        limit: params.get_u32(LIMIT)?.unwrap_or(0),
     })
 }
 

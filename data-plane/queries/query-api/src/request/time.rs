@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use takt_endpoints::parameters::{END, SINCE, START};
 use takt_model::{TimeRange, UnixNano};
 use takt_query::InvalidRequest;
 use takt_query::request::RequestWindow;
@@ -15,16 +16,14 @@ pub(crate) fn parse_search_window(
     now: UnixNano,
     max_duration: Duration,
 ) -> Result<RequestWindow, InvalidRequest> {
-    let range = if let Some(since) = params.duration("since")? {
+    let range = if let Some(since) = params.duration(SINCE)? {
         checked_range(now.minus(since), now)?
     } else {
-        match (params.timestamp("start")?, params.timestamp("end")?) {
+        match (params.timestamp(START)?, params.timestamp(END)?) {
             (None, None) => return Ok(RequestWindow::Everything),
             (Some(start), Some(end)) => checked_range(start, end)?,
             // With an end, `start=0` means the epoch.
-            (None, Some(end)) if params.get("start").is_some() => {
-                checked_range(UnixNano::MIN, end)?
-            }
+            (None, Some(end)) if params.get(START).is_some() => checked_range(UnixNano::MIN, end)?,
             _ => {
                 return Err(InvalidRequest::message(
                     "please provide both start and end, or neither",
@@ -48,10 +47,10 @@ pub(crate) fn parse_lookup_window(
     params: &Params,
     now: UnixNano,
 ) -> Result<RequestWindow, InvalidRequest> {
-    if let Some(since) = params.duration("since")? {
+    if let Some(since) = params.duration(SINCE)? {
         return checked_range(now.minus(since), now).map(RequestWindow::Between);
     }
-    match (params.timestamp("start")?, params.timestamp("end")?) {
+    match (params.timestamp(START)?, params.timestamp(END)?) {
         (None, None) => Ok(RequestWindow::Everything),
         (start, end) => checked_range(start.unwrap_or(UnixNano::MIN), end.unwrap_or(UnixNano::MAX))
             .map(RequestWindow::Between),

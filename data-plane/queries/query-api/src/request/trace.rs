@@ -1,5 +1,10 @@
 //! The parameters of `/api/traces/{id}` and `/api/v2/traces/{id}`.
 
+use takt_endpoints::Parameter;
+use takt_endpoints::parameters::{
+    ANCESTOR_DEPTH, KEEP_HIERARCHY, MATCH_DEPTH, MODE, Q, SPAN_PRUNING, SPAN_PRUNING_GROUP_BY,
+    SPAN_PRUNING_MAX_PARENT_DEPTH, SPAN_PRUNING_MIN_SPANS,
+};
 use takt_model::{TraceId, UnixNano};
 use takt_query::request::TraceLookupRequest;
 use takt_query::{InvalidRequest, Settings};
@@ -21,7 +26,7 @@ pub(crate) fn parse(
 ) -> Result<TraceLookupRequest, InvalidRequest> {
     let id = TraceId::parse(id).map_err(|error| InvalidRequest::message(error.to_string()))?;
     // Tempo's `mode` is validated but ignored, because a lookup always reads all sources.
-    if let Some(mode) = params.get("mode")
+    if let Some(mode) = params.get(MODE)
         && !["all", "blocks", "ingesters", "recent", "external"].contains(&mode)
     {
         return Err(InvalidRequest::message(format!(
@@ -56,26 +61,30 @@ fn parse_span_filter(
     params: &Params,
     max_bytes: usize,
 ) -> Result<Option<SpanFilter>, InvalidRequest> {
-    let query = super::check_query_length(params.get("q"), max_bytes)?.unwrap_or_default();
+    let query = super::check_query_length(params.get(Q), max_bytes)?.unwrap_or_default();
     if query.trim().is_empty() {
         return Ok(None);
     }
     let mut filter = SpanFilter::parse(query.trim())
         .map_err(|unfit| InvalidRequest::message(format!("invalid TraceQL filter: {unfit}")))?;
     if params
-        .get_bool("keep_hierarchy")
+        .get_bool(KEEP_HIERARCHY)
         .map_err(|_| invalid_value("keep_hierarchy", "must be a boolean"))?
         .unwrap_or(false)
     {
-        filter.ancestors = parse_depth(params, "ancestor_depth")?.unwrap_or(DepthLimit::Unlimited);
+        filter.ancestors = parse_depth(params, ANCESTOR_DEPTH)?.unwrap_or(DepthLimit::Unlimited);
     }
-    filter.descendants = parse_depth(params, "match_depth")?.unwrap_or(DepthLimit::NONE);
+    filter.descendants = parse_depth(params, MATCH_DEPTH)?.unwrap_or(DepthLimit::NONE);
     Ok(Some(filter))
 }
 
 /// Parses a number of ancestor or descendant levels. -1 means unlimited.
-fn parse_depth(params: &Params, name: &str) -> Result<Option<DepthLimit>, InvalidRequest> {
-    let Some(text) = params.get(name) else {
+fn parse_depth(
+    params: &Params,
+    parameter: Parameter,
+) -> Result<Option<DepthLimit>, InvalidRequest> {
+    let name = parameter.name;
+    let Some(text) = params.get(parameter) else {
         return Ok(None);
     };
     let number: i64 = text
@@ -101,7 +110,7 @@ fn parse_pruning(
     params: &Params,
     by_default: bool,
 ) -> Result<Option<PruningOptions>, InvalidRequest> {
-    let wanted = params.get_bool("span_pruning").map_err(|text| {
+    let wanted = params.get_bool(SPAN_PRUNING).map_err(|text| {
         InvalidRequest::message(format!(
             "invalid span_pruning value {text:?}: must be a boolean"
         ))
@@ -110,13 +119,13 @@ fn parse_pruning(
         return Ok(None);
     }
     let mut pruning = PruningOptions::default();
-    if let Some(min) = parse_pruning_number(params, "span_pruning_min_spans")? {
+    if let Some(min) = parse_pruning_number(params, SPAN_PRUNING_MIN_SPANS)? {
         pruning.min_spans = usize::try_from(min)
             .ok()
             .filter(|min| *min >= 2)
             .ok_or_else(|| pruning_option_error("min_spans_to_aggregate must be at least 2"))?;
     }
-    if let Some(depth) = parse_pruning_number(params, "span_pruning_max_parent_depth")? {
+    if let Some(depth) = parse_pruning_number(params, SPAN_PRUNING_MAX_PARENT_DEPTH)? {
         pruning.max_parent_depth = match depth {
             -1 => None,
             0.. => Some(u32::try_from(depth).unwrap_or(u32::MAX)),
@@ -127,7 +136,7 @@ fn parse_pruning(
             }
         };
     }
-    let globs = params.get("span_pruning_group_by").unwrap_or_default();
+    let globs = params.get(SPAN_PRUNING_GROUP_BY).unwrap_or_default();
     for (at, glob) in globs
         .split(',')
         .map(str::trim)
@@ -148,9 +157,13 @@ fn parse_pruning(
     Ok(Some(pruning))
 }
 
-fn parse_pruning_number(params: &Params, name: &str) -> Result<Option<i64>, InvalidRequest> {
+fn parse_pruning_number(
+    params: &Params,
+    parameter: Parameter,
+) -> Result<Option<i64>, InvalidRequest> {
+    let name = parameter.name;
     params
-        .get(name)
+        .get(parameter)
         .map(|text| {
             text.parse().map_err(|_| {
                 InvalidRequest::message(format!(

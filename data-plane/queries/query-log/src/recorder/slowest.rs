@@ -2,27 +2,18 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use takt_attribute_rules::MASKED_VALUE;
 use takt_model::TenantId;
 use takt_traceql::find_literals;
 use tokio::time::Instant;
+
+pub use takt_endpoints::responses::SlowQuery;
 
 use crate::{QueryLogEntry, ReadOutcome};
 
 const MAX_QUERIES: usize = 10;
 const RETENTION: Duration = Duration::from_secs(300);
 const MAX_QUERY_CHARS: usize = 500;
-
-/// A TraceQL query that has ended, successfully or not.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct SlowQuery {
-    /// The tenant ID, or several joined by `|`.
-    pub tenant: String,
-    /// The query without its values, truncated to 500 characters.
-    pub query: String,
-    pub seconds: f64,
-}
 
 impl From<&QueryLogEntry> for SlowQuery {
     fn from(entry: &QueryLogEntry) -> Self {

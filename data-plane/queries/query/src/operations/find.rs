@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use futures::future::{OptionFuture, join};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use takt_engine::NEWEST_FIRST;
 use takt_model::{TenantId, TraceId};
 use takt_traceql::Static;
@@ -36,45 +37,45 @@ pub struct FindRequest {
 }
 
 /// The traces in which a value was found, as the trace ID or in an attribute.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FindResponse {
     /// The ID of the trace that the value identifies, if that trace exists.
     #[serde(skip_serializing_if = "Option::is_none")]
-    trace_id: Option<String>,
+    pub trace_id: Option<String>,
     /// The traces that have the value in an attribute, newest first.
-    traces: Vec<MatchingTrace>,
+    pub traces: Vec<MatchingTrace>,
     /// Whether sampling dropped all of `traces`.
-    dropped: bool,
+    pub dropped: bool,
     /// A TraceQL query that returns the kept ones of `traces`, or the dropped ones if `dropped` is true.
-    query: String,
+    pub query: String,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct MatchingTrace {
-    trace_id: String,
-    root_service_name: String,
-    root_trace_name: String,
+pub struct MatchingTrace {
+    pub trace_id: String,
+    pub root_service_name: String,
+    pub root_trace_name: String,
     /// The start time, as a string because JavaScript would round the number.
-    start_time_unix_nano: String,
-    duration_ms: u32,
+    pub start_time_unix_nano: String,
+    pub duration_ms: u32,
     /// Whether sampling dropped the trace.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    dropped: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dropped: bool,
     /// The number of spans with the value. `spans` lists the first few.
-    matched: u32,
-    spans: Vec<MatchingSpan>,
+    pub matched: u32,
+    pub spans: Vec<MatchingSpan>,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct MatchingSpan {
-    span_id: String,
-    service: String,
-    name: String,
+pub struct MatchingSpan {
+    pub span_id: String,
+    pub service: String,
+    pub name: String,
     /// The keys of the attributes that have the value.
-    attributes: Vec<String>,
+    pub attributes: Vec<String>,
 }
 
 /// Returns the trace that the value identifies, and the traces that have the value in any attribute.

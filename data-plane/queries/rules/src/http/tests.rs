@@ -1,6 +1,7 @@
 use axum::body::Body;
 use axum::extract::Request;
 use http_body_util::BodyExt as _;
+use serde_json::Value;
 use takt_follower::{UnknownTenantPolicy, View};
 use takt_model::RuleGroups;
 use tower::ServiceExt as _;

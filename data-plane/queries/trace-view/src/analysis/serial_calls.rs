@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
+use schemars::JsonSchema;
 use serde::Serialize;
 use takt_trace::services::{ServiceName, replace_ids};
 
@@ -22,7 +23,7 @@ const OVERLAP_DIVISOR: u64 = 10;
 const RELEVANCE_DIVISOR: u64 = 20;
 
 /// Children of one span that have the same service, name and [`CallTarget`], and that do not overlap.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SerialCalls<'a> {
     parent_span_id: String,

@@ -2,13 +2,14 @@
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
+use schemars::JsonSchema;
 use serde::Serialize;
 use takt_model::semconv::{INPUT_TOKENS, OUTPUT_TOKENS};
 use takt_trace::services::tokens::{SpanTokenUsage, deduplicate_token_counts};
 
 use crate::span_tree::SpanTree;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct LlmTokenTotals {
     input: u64,
     output: u64,

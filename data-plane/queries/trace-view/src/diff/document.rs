@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use takt_model::named;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
@@ -20,8 +21,8 @@ named! {
     }
 }
 
-#[derive(Debug, Serialize)]
-pub(super) struct TracePatch {
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct TracePatch {
     pub(super) version: &'static str,
     pub(super) base: TraceMeta,
     pub(super) compare: TraceMeta,
@@ -32,14 +33,14 @@ pub(super) struct TracePatch {
     pub(super) warnings: Vec<DiffWarning>,
 }
 
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TraceMeta {
     pub(super) trace_id: String,
     pub(super) span_count: usize,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PatchStats {
     #[serde(rename = "spanCountA")]
@@ -59,13 +60,13 @@ pub(super) struct PatchStats {
 }
 
 /// The changes inside one matched span.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct ModifiedSpan {
     pub(super) span: SpanRef,
     pub(super) changes: Vec<SpanChange>,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub(super) struct SpanRef {
     /// The zero-based child index at each level, from the root down to the span.
     pub(super) path: Vec<u32>,
@@ -74,7 +75,7 @@ pub(super) struct SpanRef {
     pub(super) kind: &'static str,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct SpanChange {
     pub(super) op: ChangeOp,
     pub(super) target: ChangeTarget,
@@ -82,7 +83,7 @@ pub(super) struct SpanChange {
     pub(super) after: Json,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum ChangeOp {
     Add,
@@ -90,7 +91,7 @@ pub(super) enum ChangeOp {
     Modify,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub(super) enum ChangeTarget {
     Field { name: &'static str },
@@ -117,14 +118,14 @@ impl ChangeTarget {
 }
 
 /// A span that only one of the traces has.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct UnmatchedSpan {
     pub(super) target: SpanLocation,
     pub(super) span: SpanSnapshot,
 }
 
 /// Where a span was removed (`path`) or added (`parentPath` and `index`).
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SpanLocation {
     #[serde(rename = "type")]
@@ -137,7 +138,7 @@ pub(super) struct SpanLocation {
     pub(super) index: Option<u32>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct SpanSnapshot {
     #[serde(flatten)]
     pub(super) span: SpanRef,
@@ -145,15 +146,15 @@ pub(super) struct SpanSnapshot {
     pub(super) status: &'static str,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub(super) struct DiffWarning {
     pub(super) code: &'static str,
     pub(super) message: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct DiffSummary {
+pub struct DiffSummary {
     pub(super) version: &'static str,
     pub(super) base: TraceSummary,
     pub(super) compare: TraceSummary,
@@ -168,7 +169,7 @@ pub(super) struct DiffSummary {
     pub(super) services: Vec<ServiceChanges>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TraceSummary {
     pub(super) trace_id: String,
@@ -184,7 +185,7 @@ pub(super) struct TraceSummary {
 }
 
 /// For each measure, how it changed from the base trace to the other trace. Does not say whether that is good or bad.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ChangeDirections {
     pub(super) trace_latency: &'static str,
@@ -195,7 +196,7 @@ pub(super) struct ChangeDirections {
 }
 
 /// How many spans of the two traces could be matched, which shows how meaningful the diff is.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SpanMatchQuality {
     /// The number of matched spans divided by the span count of the larger trace.
@@ -204,7 +205,7 @@ pub(super) struct SpanMatchQuality {
     pub(super) structure_overlap: f64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SummaryDeltas {
     pub(super) trace_latency_delta_ms: i64,
@@ -219,7 +220,7 @@ pub(super) struct SummaryDeltas {
     pub(super) attribute_changes: usize,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ServiceChanges {
     pub(super) name: String,
@@ -231,18 +232,19 @@ pub(super) struct ServiceChanges {
     pub(super) resolved_errors: u32,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SummaryWithPatch {
+pub struct SummaryWithPatch {
     pub(super) version: &'static str,
     pub(super) summary: DiffSummary,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<TracePatch>")]
     pub(super) patch: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) patch_omitted: Option<OmittedPatch>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct OmittedPatch {
     pub(super) bytes: usize,
     pub(super) reason: &'static str,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use takt_trace::services::ServiceName;
 
@@ -26,7 +27,7 @@ const MIN_CONTRIBUTION: f64 = 0.01;
 const MAX_EXAMPLES: usize = 3;
 
 /// A service that makes requests slower.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SlowdownCause<'a> {
     #[serde(flatten)]
@@ -55,7 +56,7 @@ pub struct SlowdownCause<'a> {
 }
 
 /// The latency that one operation adds, either in its own spans or in the time between a caller and the operation.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OperationContribution<'a> {
     #[serde(flatten)]
@@ -72,7 +73,7 @@ pub struct OperationContribution<'a> {
     pub usage: BaselineAndCurrent<CallStats>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum SlowdownKind {
     SlowerCalls,
@@ -82,14 +83,14 @@ pub enum SlowdownKind {
     NewCalls,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CallStats {
     pub calls_per_request: f64,
     pub self_nanos_per_call: f64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExampleTrace {
     pub trace_id: String,

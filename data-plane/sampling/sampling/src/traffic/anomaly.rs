@@ -12,6 +12,7 @@ mod quota;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use takt_stored::{AnomalyDetector, AnomalyRule};
 
@@ -54,8 +55,9 @@ pub struct Anomaly {
     pub until: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "AnomalySymptom")]
 pub enum Symptom {
     Latency,
     Errors,

@@ -1,6 +1,7 @@
 //! The nodes of the service map.
 
 use hashbrown::HashMap;
+use schemars::JsonSchema;
 use serde::Serialize;
 use takt_model::semconv::{ENVIRONMENT, SERVICE_NAMESPACE, SERVICE_VERSION};
 
@@ -12,7 +13,9 @@ use crate::SpanColumns;
 pub const UNKNOWN_SERVICE: &str = "unknown_service";
 
 /// The identity of a service.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, JsonSchema,
+)]
 pub struct ServiceName<'a> {
     #[serde(rename = "service")]
     pub name: &'a str,

@@ -7,11 +7,13 @@ use http::{Method, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rmcp::model::JsonObject;
 use serde_json::{Value as Json, json};
+use takt_endpoints::parameters::{END, START};
+use takt_endpoints::{ParameterKind, table};
 use takt_model::UnixNano;
 use takt_trace_view::diff::DiffFormat;
 use takt_traceql::QueryBody;
 
-use super::Tool;
+use super::{Argument, Tool};
 use crate::mcp::documents::Document;
 use crate::mcp::excerpt::ResultPart;
 use crate::request;
@@ -65,40 +67,38 @@ impl Tool {
         let request = match self {
             Self::Search => {
                 let query = given.parse_query(max_query_bytes)?;
-                if matches!(query.body, QueryBody::Metrics(_)) {
+                if matches!(query, QueryBody::Metrics(_)) {
                     return Err("TraceQL metrics query received on traceql-search tool. Use the traceql-metrics-instant or traceql-metrics-range tool instead".to_owned());
                 }
-                given.time_range_request("/api/search", query.text, now)
+                given.request(self, Some(given.time_range(now)?))
             }
             Self::MetricsInstant | Self::MetricsRange => {
                 let query = given.parse_query(max_query_bytes)?;
-                let (which, path) = if self == Self::MetricsInstant {
-                    ("instant", "/api/metrics/query")
+                let which = if self == Self::MetricsInstant {
+                    "instant"
                 } else {
-                    ("range", "/api/metrics/query_range")
+                    "range"
                 };
-                if matches!(query.body, QueryBody::Search(_)) {
+                if matches!(query, QueryBody::Search(_)) {
                     return Err(format!(
                         "TraceQL search query received on {which} query tool. Use the traceql-search tool instead"
                     ));
                 }
-                given.time_range_request(path, query.text, now)
+                given.request(self, Some(given.time_range(now)?))
             }
-            Self::FindValue => given.value_search_request(),
-            Self::GetTrace => given.trace_request(),
+            Self::CompareLatency => given.request(self, Some(given.time_range(now)?)),
+            Self::AttributeValues => {
+                given.check_filter(max_query_bytes)?;
+                given.request(self, None)
+            }
             Self::TraceDiff => given.trace_diff_request(),
-            Self::Differences => given.differences_request(),
-            Self::AnalyzeTrace => trace_analysis_request(arguments),
-            Self::CompareLatency => given.latency_request(now),
-            Self::AttributeNames => {
-                let scope = given
-                    .optional_string("scope")?
-                    .map(|scope| ("scope", scope.to_owned()));
-                build_get_request("/api/v2/search/tags", scope.as_slice())
-            }
-            Self::AttributeValues => given.tag_values_request(max_query_bytes),
-            Self::Services => given.report_request("/api/services"),
-            Self::Incidents => given.report_request("/api/incidents"),
+            Self::FindValue
+            | Self::GetTrace
+            | Self::Differences
+            | Self::AnalyzeTrace
+            | Self::AttributeNames
+            | Self::Services
+            | Self::Incidents => given.request(self, None),
             Self::DocsTraceql => return given.select_document(&Document::TRACEQL),
             Self::DocsConfig => return given.select_document(&Document::CONFIG),
         };
@@ -108,9 +108,7 @@ impl Tool {
 
 /// Builds the request for the analysis of the trace in the argument `trace_id`.
 pub(in crate::mcp) fn trace_analysis_request(arguments: &JsonObject) -> Result<Request, String> {
-    let given = ToolArguments { arguments };
-    let id = percent_encode(given.required_string("trace_id")?);
-    build_get_request(&format!("/api/v2/traces/{id}/analysis"), &[])
+    ToolArguments { arguments }.request(Tool::AnalyzeTrace, None)
 }
 
 /// Reads the arguments `result_path` and `result_offset`.
@@ -139,12 +137,6 @@ struct ToolArguments<'a> {
     arguments: &'a JsonObject,
 }
 
-/// The text of a TraceQL query with its parsed body, which is either a search or a metrics query.
-struct ParsedQuery<'a> {
-    text: &'a str,
-    body: QueryBody,
-}
-
 impl<'a> ToolArguments<'a> {
     /// Returns a string argument, or `None` if it is absent, null or empty.
     fn optional_string(&self, name: &str) -> Result<Option<&'a str>, String> {
@@ -165,19 +157,16 @@ impl<'a> ToolArguments<'a> {
 
     fn required_string(&self, name: &str) -> Result<&'a str, String> {
         self.optional_string(name)?
-            .ok_or_else(|| format!("required argument {name:?} not found"))
+            .ok_or_else(|| missing_argument(name))
     }
 
-    fn parse_query(&self, max_bytes: usize) -> Result<ParsedQuery<'a>, String> {
+    fn parse_query(&self, max_bytes: usize) -> Result<QueryBody, String> {
         let text = self.required_string("query")?;
         request::check_query_length(Some(text), max_bytes).map_err(|error| error.to_string())?;
         let query = takt_traceql::parse(text)
             .map_err(|error| error.explain(text))
             .map_err(|reason| format!("query parse error. Consult TraceQL docs tools: {reason}"))?;
-        Ok(ParsedQuery {
-            text,
-            body: query.body,
-        })
+        Ok(query.body)
     }
 
     fn optional_timestamp(&self, name: &str) -> Result<Option<UnixNano>, String> {
@@ -208,45 +197,58 @@ impl<'a> ToolArguments<'a> {
         Ok((start.unwrap_or(hour_ago), end))
     }
 
-    /// Builds a request that sends `query` to `path`, with the time range.
-    fn time_range_request(
-        &self,
-        path: &str,
-        query: &str,
-        now: UnixNano,
-    ) -> Result<Request, String> {
-        let (start, end) = self.time_range(now)?;
-        let parameters = [
-            ("q", query.to_owned()),
-            ("start", rfc3339(start)),
-            ("end", rfc3339(end)),
-        ];
-        build_get_request(path, &parameters)
-    }
+    /// Builds the request to the endpoint of `tool`. `range` replaces the arguments `start` and `end`.
+    fn request(&self, tool: Tool, range: Option<(UnixNano, UnixNano)>) -> Result<Request, String> {
+        let endpoint = tool.endpoint().ok_or("the tool sends no request")?;
+        let mut path = endpoint.path.to_owned();
+        let mut pairs = Vec::new();
+        for argument in tool.own_arguments() {
+            let Some(parameter) = argument.parameter else {
+                continue;
+            };
+            let value = match range {
+                Some((start, _)) if parameter == START => Some(rfc3339(start)),
+                Some((_, end)) if parameter == END => Some(rfc3339(end)),
+                _ => self.parameter_value(&argument, parameter.kind)?,
+            };
 
-    fn value_search_request(&self) -> Result<Request, String> {
-        let value = self
-            .optional_number("value")?
-            .ok_or(r#"required argument "value" not found"#)?;
-        let mut parameters = vec![("value", value)];
-        for name in ["start", "end"] {
-            parameters.extend(
-                self.optional_timestamp(name)?
-                    .map(|moment| (name, rfc3339(moment))),
-            );
+            let is_in_path = endpoint
+                .path_parameter
+                .is_some_and(|it| it.name == parameter.name);
+            match value.as_deref().map(percent_encode) {
+                Some(value) if is_in_path => path = endpoint.path_with(&value),
+                Some(value) => pairs.push(format!("{}={value}", parameter.name)),
+                None => {}
+            }
         }
-        build_get_request("/api/v2/find", &parameters)
+
+        let uri: Uri = format!("{path}?{}", pairs.join("&"))
+            .parse()
+            .map_err(|error| format!("the query is too long to fit in a URL: {error}"))?;
+        let request = Request::builder().uri(uri).body(Body::empty());
+        request.map_err(|error| error.to_string())
     }
 
-    fn trace_request(&self) -> Result<Request, String> {
-        let id = percent_encode(self.required_string("trace_id")?);
-        let filter = self.optional_string("filter-query")?;
-        let filter = filter.map(|filter| ("q", filter.to_owned()));
-        build_get_request(&format!("/api/v2/traces/{id}"), filter.as_slice())
+    fn parameter_value(
+        &self,
+        argument: &Argument,
+        kind: ParameterKind,
+    ) -> Result<Option<String>, String> {
+        let name = argument.name;
+        let value = match kind {
+            ParameterKind::Time => self.optional_timestamp(name)?.map(rfc3339),
+            ParameterKind::Limit | ParameterKind::Integer | ParameterKind::AttributeValue => {
+                self.optional_number(name)?
+            }
+            _ => self.optional_string(name)?.map(str::to_owned),
+        };
+        match value {
+            None if argument.required => Err(missing_argument(name)),
+            value => Ok(value),
+        }
     }
 
-    fn tag_values_request(&self, max_bytes: usize) -> Result<Request, String> {
-        let name = percent_encode(self.required_string("name")?);
+    fn check_filter(&self, max_bytes: usize) -> Result<(), String> {
         let filter = self.optional_string("filter-query")?;
         request::check_query_length(filter, max_bytes).map_err(|error| error.to_string())?;
         if let Some(filter) = filter
@@ -254,68 +256,7 @@ impl<'a> ToolArguments<'a> {
         {
             return Err("filter-query invalid. It must have a single spanset filter with &&/|| conditions like { <cond> && <cond> } or { <cond> || <cond> }".to_owned());
         }
-        let filter = filter.map(|filter| ("q", filter.to_owned()));
-        build_get_request(
-            &format!("/api/v2/search/tag/{name}/values"),
-            filter.as_slice(),
-        )
-    }
-
-    fn differences_request(&self) -> Result<Request, String> {
-        let mut parameters = Vec::new();
-        for (argument, parameter) in [("selection", "selection"), ("query", "q")] {
-            parameters.extend(
-                self.optional_string(argument)?
-                    .map(|it| (parameter, it.to_owned())),
-            );
-        }
-        let sample_spans = self.optional_number("sample_spans")?;
-        parameters.extend(sample_spans.map(|it| ("sampleSpans", it)));
-        for (argument, parameter) in [
-            ("start", "start"),
-            ("end", "end"),
-            ("selection_start", "selectionStart"),
-            ("selection_end", "selectionEnd"),
-        ] {
-            parameters.extend(
-                self.optional_timestamp(argument)?
-                    .map(|it| (parameter, rfc3339(it))),
-            );
-        }
-        build_get_request("/api/differences", &parameters)
-    }
-
-    fn latency_request(&self, now: UnixNano) -> Result<Request, String> {
-        let (start, end) = self.time_range(now)?;
-        let times = [
-            ("start", Some(start)),
-            ("end", Some(end)),
-            ("baselineStart", self.optional_timestamp("baseline_start")?),
-            ("baselineEnd", self.optional_timestamp("baseline_end")?),
-        ];
-        let queries = [
-            ("q", self.optional_string("query")?),
-            ("baselineQ", self.optional_string("baseline_query")?),
-        ];
-        let times = times.map(|(name, time)| Some((name, rfc3339(time?))));
-        let queries = queries.map(|(name, query)| Some((name, query?.to_owned())));
-        let parameters: Vec<_> = times.into_iter().chain(queries).flatten().collect();
-        build_get_request("/api/latency/compare", &parameters)
-    }
-
-    /// Builds a request for the service report or the incidents, which have the same parameters.
-    fn report_request(&self, path: &str) -> Result<Request, String> {
-        let mut parameters = Vec::from_iter(
-            self.optional_string("query")?
-                .map(|it| ("q", it.to_owned())),
-        );
-        for name in ["service", "namespace", "environment"] {
-            parameters.extend(self.optional_string(name)?.map(|it| (name, it.to_owned())));
-        }
-        for name in ["start", "end"] {
-            parameters.extend(self.optional_timestamp(name)?.map(|it| (name, rfc3339(it))));
-        }
-        build_get_request(path, &parameters)
+        Ok(())
     }
 
     fn trace_diff_request(&self) -> Result<Request, String> {
@@ -329,7 +270,7 @@ impl<'a> ToolArguments<'a> {
         });
         let request = Request::builder()
             .method(Method::POST)
-            .uri("/api/v2/traces/diff")
+            .uri(table::TRACE_DIFF.path)
             .body(Body::from(body.to_string()));
         request.map_err(|error| error.to_string())
     }
@@ -367,16 +308,8 @@ impl<'a> ToolArguments<'a> {
     }
 }
 
-fn build_get_request(path: &str, parameters: &[(&str, String)]) -> Result<Request, String> {
-    let pairs: Vec<String> = parameters
-        .iter()
-        .map(|(name, value)| format!("{name}={}", percent_encode(value)))
-        .collect();
-    let uri: Uri = format!("{path}?{}", pairs.join("&"))
-        .parse()
-        .map_err(|error| format!("the query is too long to fit in a URL: {error}"))?;
-    let request = Request::builder().uri(uri).body(Body::empty());
-    request.map_err(|error| error.to_string())
+fn missing_argument(name: &str) -> String {
+    format!("required argument {name:?} not found")
 }
 
 /// Formats a time as RFC 3339. Unlike a bare number, this format leaves no doubt about the unit.

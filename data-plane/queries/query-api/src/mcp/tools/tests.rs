@@ -173,3 +173,15 @@ fn definitions_name_their_arguments() {
         );
     }
 }
+
+#[test]
+fn every_argument_goes_to_a_parameter_of_its_endpoint() {
+    for tool in Tool::ALL {
+        let arguments = tool.own_arguments();
+        for sent in arguments.iter().filter_map(|it| it.parameter) {
+            let endpoint = tool.endpoint().unwrap();
+            let mut known = endpoint.parameters.iter().chain(&endpoint.path_parameter);
+            assert!(known.any(|it| it.name == sent.name), "{tool:?}: {sent:?}");
+        }
+    }
+}
