@@ -240,14 +240,7 @@ impl Tool {
                 Argument::optional("start", START).sent_as(parameters::START),
                 Argument::optional("end", END).sent_as(parameters::END),
             ],
-            Self::Incidents => vec![
-                Argument::optional("query", "A TraceQL filter that selects the spans. Defaults to all spans.").sent_as(parameters::Q),
-                Argument::optional("service", "Return only the incidents of this service.").sent_as(parameters::SERVICE),
-                Argument::optional("namespace", "Return only the incidents of this namespace (service.namespace).").sent_as(parameters::NAMESPACE),
-                Argument::optional("environment", "Count only this environment, such as production.").sent_as(parameters::ENVIRONMENT),
-                Argument::optional("start", START).sent_as(parameters::START),
-                Argument::optional("end", END).sent_as(parameters::END),
-            ],
+            Self::Incidents => incident_arguments(),
             Self::DocsTraceql => vec![
                 Argument::required("name", "The name of the document to read.")
                     .with_allowed_values(Document::TRACEQL.map(|(name, _)| name)),
@@ -258,6 +251,30 @@ impl Tool {
             ],
         }
     }
+}
+
+fn incident_arguments() -> Vec<Argument> {
+    vec![
+        Argument::optional(
+            "query",
+            "A TraceQL filter that selects the spans. Defaults to all spans.",
+        )
+        .sent_as(parameters::Q),
+        Argument::optional("service", "Return only the incidents of this service.")
+            .sent_as(parameters::SERVICE),
+        Argument::optional(
+            "namespace",
+            "Return only the incidents of this namespace (service.namespace).",
+        )
+        .sent_as(parameters::NAMESPACE),
+        Argument::optional(
+            "environment",
+            "Count only this environment, such as production.",
+        )
+        .sent_as(parameters::ENVIRONMENT),
+        Argument::optional("start", START).sent_as(parameters::START),
+        Argument::optional("end", END).sent_as(parameters::END),
+    ]
 }
 
 /// The definition of a tool's argument. The schema declares every argument as a string.
