@@ -1,5 +1,6 @@
 //! The record of one read. Its JSON form is stored, so a change needs a new format version.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -112,6 +113,10 @@ pub struct QueryLogEntry {
     pub message: String,
     /// The number of reads, whose durations and bytes are added up.
     pub count: u64,
+    /// The number of each tenant's redactions that have been applied to a stored entry (ADR 153).
+    /// Release 0.3.0 does not write it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub generations: BTreeMap<TenantId, u64>,
 }
 
 impl QueryLogEntry {

@@ -132,6 +132,7 @@ impl QueryRecorder {
             outcome: ReadOutcome::Running,
             message: String::new(),
             count: 1,
+            generations: BTreeMap::new(),
         };
         self.mask_and_truncate(&mut entry);
 

@@ -115,6 +115,9 @@ impl Holders {
     /// A writer compares the generation before and after its write. If the write arrives before
     /// the change, the second pass finds it. Otherwise the writer undoes it. The first pass keeps
     /// a merge that begins after the change from reading the data.
+    ///
+    /// The second pass also stamps the objects with the new generation. An object whose writer dies
+    /// before it can undo the write therefore stands out by its old stamp.
     async fn remove(
         &self,
         tenant: &TenantId,
@@ -125,12 +128,14 @@ impl Holders {
         self.call_all_processes(request.clone()).await?;
         operation.apply_to(&self.shared).await?;
 
-        if !self.local.store().begin_generation(tenant, claim).await? {
+        let store = self.local.store();
+        if !store.begin_generation(tenant, claim).await? {
             return Err(Error::Contended);
         }
 
         self.call_all_processes(request).await?;
-        operation.apply_to(&self.shared).await
+        operation.apply_to(&self.shared).await?;
+        Ok(store.finish_generation(tenant, claim.generation).await?)
     }
 
     async fn call_all_processes(&self, request: LocalRequest) -> Result<(), Error> {

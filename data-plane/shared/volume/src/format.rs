@@ -4,6 +4,7 @@
 use std::io::{Read as _, Write as _};
 
 use prost::Message;
+use takt_lifecycle::Generation;
 
 use crate::profile::{Origin, Part, Profile, Row};
 
@@ -50,6 +51,8 @@ struct StoredProfile {
     spans: Vec<f32>,
     #[prost(uint32, tag = "12")]
     expired_before: u32,
+    #[prost(uint64, optional, tag = "13")]
+    generation: Option<u64>,
 }
 
 impl Profile {
@@ -61,6 +64,7 @@ impl Profile {
             batches: self.batches.iter().copied().collect(),
             names: names.map(Into::into).collect(),
             expired_before: self.expired_before,
+            generation: self.generation.map(|it| it.0),
             ..StoredProfile::default()
         };
         for row in &self.rows {
@@ -114,6 +118,7 @@ impl StoredProfile {
         let mut profile = Profile {
             batches: self.batches.iter().copied().collect(),
             expired_before: self.expired_before,
+            generation: self.generation.map(Generation),
             ..Profile::default()
         };
         let names = self.names.iter();

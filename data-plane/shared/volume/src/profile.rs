@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use takt_lifecycle::Generation;
 use takt_trace::Dict;
 
 /// The resolution of time in a profile. Times are counted in *ticks* since the Unix epoch.
@@ -78,6 +79,8 @@ pub struct Profile {
     pub(crate) rows: Vec<Row>,
     /// The rows before this tick may have lost their span names and versions to retention.
     pub(crate) expired_before: u32,
+    /// The tenant's generation when the profile was stored. Release 0.3.0 did not record it.
+    pub(crate) generation: Option<Generation>,
 }
 
 impl Default for Profile {
@@ -89,6 +92,7 @@ impl Default for Profile {
             names,
             rows: Vec::new(),
             expired_before: 0,
+            generation: None,
         }
     }
 }
@@ -127,6 +131,10 @@ impl Profile {
             origin: row.origin.map_names(|code| codes[code as usize]),
             ..*row
         }));
+    }
+
+    pub(crate) fn is_stamped_before(&self, generation: Generation) -> bool {
+        self.generation.is_some_and(|own| own < generation)
     }
 
     pub(crate) fn name(&self, code: NameCode) -> &str {

@@ -218,7 +218,12 @@ impl VolumeRecorder {
             samples.closed.clone()
         };
         for (day, profile) in closed {
-            let saved = store.save(&write.tenant, day, Profile::clone(&profile));
+            let saved = store.save(
+                &write.tenant,
+                day,
+                Profile::clone(&profile),
+                write.generation,
+            );
             write.keys.push(saved.await?);
         }
         Ok(write)

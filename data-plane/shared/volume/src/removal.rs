@@ -80,7 +80,8 @@ impl StoredProfiles {
         }
     }
 
-    /// Deletes a tenant's oldest profiles, and rewrites the others as one for each day.
+    /// Deletes a tenant's oldest profiles, and rewrites the others as one for each day, without
+    /// expired or stale names.
     async fn compact(&self, tenant: &TenantId, retention: &Retention) -> Result<(), ProfileError> {
         self.store.ensure_may_delete_blocks()?;
         let now = retention.sweep().now;
@@ -93,14 +94,17 @@ impl StoredProfiles {
             }
         }
 
+        let finished = self.store.read_finished_generation(tenant).await?;
+        let may_be_stale = retention.sweep().is_full && finished > Generation::default();
+
         let known = self.nameless.lock().take(tenant, now);
         let mut nameless = Vec::new();
         for (day, keys) in days {
             let start = UnixNano::from_secs(day);
             let may_have_expired_names =
                 retention.has_expired(tenant, start) && !known.contains(&keys[0]);
-            let result = match keys.len() > 1 || may_have_expired_names {
-                true => Box::pin(self.rewrite_day(tenant, day, keys, retention)).await?,
+            let result = match keys.len() > 1 || may_have_expired_names || may_be_stale {
+                true => Box::pin(self.rewrite_day(tenant, day, keys, retention, finished)).await?,
                 false => Some(keys[0]),
             };
             nameless.extend(result.filter(|_| retention.has_expired(tenant, start.plus(DAY))));
@@ -109,14 +113,15 @@ impl StoredProfiles {
         Ok(())
     }
 
-    /// Replaces the objects of one day with one without expired names. Returns that object, or
-    /// `None` if none was readable.
+    /// Replaces the objects of one day with one without expired or stale names. Returns that object,
+    /// or `None` if none was readable.
     async fn rewrite_day(
         &self,
         tenant: &TenantId,
         day: u64,
         keys: Vec<ProfileKey>,
         retention: &Retention,
+        finished: Generation,
     ) -> Result<Option<ProfileKey>, ProfileError> {
         let generation = self.store.read_generation(tenant).await?;
         let read = self.profiles.read_all(tenant, keys).await?;
@@ -128,9 +133,10 @@ impl StoredProfiles {
 
         let (own_tenant, retention) = (tenant.clone(), retention.clone());
         let merge = move || {
-            let has_several = profiles.len() > 1;
+            let must_replace =
+                profiles.len() > 1 || profiles.iter().any(|it| it.is_stamped_before(finished));
             let mut merged = Profile::combine(profiles);
-            let has_changed = merged.expire_names(&own_tenant, &retention) || has_several;
+            let has_changed = merged.expire_names(&own_tenant, &retention) || must_replace;
             merged.shrink_to(MAX_STORED_BYTES);
             has_changed.then_some(merged)
         };
@@ -152,9 +158,10 @@ impl StoredProfiles {
         &self,
         tenant: &TenantId,
         key: ProfileKey,
-        profile: Profile,
+        mut profile: Profile,
         generation: Generation,
     ) -> Result<(), ProfileError> {
+        profile.generation = Some(generation);
         let (mut profile, bytes) = blocking(move || {
             let bytes = profile.encode();
             (profile, bytes)
@@ -194,8 +201,8 @@ impl StoredProfiles {
         Ok(blocking(find).await)
     }
 
-    /// Rewrites the objects that have erased names, and returns whether there were any. Deletes the
-    /// objects that it cannot decode, because they may contain such names.
+    /// Rewrites the objects that have erased names or an old stamp, and returns whether there were
+    /// such names. Deletes the objects that it cannot decode, because they may contain them.
     async fn erase_names(
         &self,
         tenant: &TenantId,
@@ -216,12 +223,14 @@ impl StoredProfiles {
                     (kind == NameKind::Span && uncommon.contains(name))
                         || kind.is_erased(name, &erasure)
                 };
-                profile.erase_names(is_erased).then_some(profile)
+                let had_names = profile.erase_names(is_erased);
+                (profile, had_names)
             };
-            if let Some(profile) = blocking(erase).await {
+            let (profile, had_names) = blocking(erase).await;
+            if had_names || profile.is_stamped_before(generation) {
                 self.replace(tenant, key, profile, generation).await?;
-                has_changed = true;
             }
+            has_changed |= had_names;
         }
         Ok(has_changed)
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use takt_kit::blocking;
+use takt_lifecycle::Generation;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_store::Store;
 use takt_store::volume::ProfileKey;
@@ -59,8 +60,10 @@ impl ProfileStore {
         &self,
         tenant: &TenantId,
         day: u32,
-        profile: Profile,
+        mut profile: Profile,
+        generation: Generation,
     ) -> Result<ProfileKey, ProfileError> {
+        profile.generation = Some(generation);
         let key = key_of(seconds_of(day * TICKS_PER_DAY), &profile);
         let bytes = blocking(move || Self::prepare(profile).encode()).await;
         self.0.put_volume_profile(tenant, key, bytes.into()).await?;
@@ -108,22 +111,33 @@ impl ProfileStore {
         Err(ProfileError::Merging)
     }
 
-    /// Reads some objects. Returns `None` if one of them no longer exists.
+    /// Reads some objects. Returns `None` if one of them no longer exists. A profile that has missed
+    /// a redaction keeps only its counts.
     pub(crate) async fn read_all(
         &self,
         tenant: &TenantId,
         keys: Vec<ProfileKey>,
     ) -> Result<Option<Vec<ReadProfile>>, ProfileError> {
+        let finished = self.0.read_finished_generation(tenant).await?;
         let read = |key| async move {
             let Some(bytes) = self.0.read_volume_profile(tenant, key).await? else {
                 return Ok::<_, ProfileError>(None);
             };
-            Ok(Some((key, blocking(move || Profile::decode(&bytes)).await)))
+            let decode =
+                move || Profile::decode(&bytes).map(|it| without_stale_names(it, finished));
+            Ok(Some((key, blocking(decode).await)))
         };
         let reads = stream::iter(keys).map(read).buffered(CONCURRENT_READS);
         let profiles: Vec<_> = reads.try_collect().await?;
         Ok(profiles.into_iter().collect())
     }
+}
+
+fn without_stale_names(mut profile: Profile, finished: Generation) -> Profile {
+    if profile.is_stamped_before(finished) {
+        profile.erase_names(|_, _| true);
+    }
+    profile
 }
 
 /// Derives an object's name from its batches, so that a repeated save or merge replaces its result.

@@ -1,15 +1,15 @@
-//! Masks the values in the entries that have outlived their tenant's retention.
+//! Masks the values in the entries that have outlived their tenant's retention, or are stale.
 //!
 //! Each object is rewritten once. Its new name says so, and later sweeps only list it.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use takt_lifecycle::Retention;
 use takt_model::UnixNano;
-use takt_query_log::mask_expired_values;
+use takt_query_log::{QueryLogEntry, mask_expired_values};
 
 use crate::objects::{EXPIRED_SUFFIX, LogObject, ObjectContent, run_concurrently, tenant_of};
+use crate::stamps::Stamps;
 use crate::{Error, QueryLogStore};
 
 impl QueryLogStore {
@@ -22,11 +22,18 @@ impl QueryLogStore {
             false => Ok(()),
         };
 
+        let finished = self.read_finished_stamps().await?;
         for day in self.list_days().await? {
+            if retention.sweep().is_full {
+                for object in self.list_stale_objects(day, &finished).await? {
+                    self.rewrite_stale_object(&object, &finished).await?;
+                }
+            }
+
             let objects = self.list_objects_to_expire(day, retention).await?;
             let mut rewrites = Vec::new();
             for object in &objects {
-                rewrites.push(self.expire_object(object));
+                rewrites.push(self.expire_object(object, &finished));
             }
             run_concurrently(rewrites).await?;
         }
@@ -58,32 +65,53 @@ impl QueryLogStore {
 
         objects.retain(|object| {
             let tenant = tenant_of(&object.dir()).filter(|it| due.contains(it));
-            !object.path.as_ref().ends_with(EXPIRED_SUFFIX)
+            object.suffix() != EXPIRED_SUFFIX
                 && tenant.is_some_and(|it| retention.has_expired(&it, object.newest))
         });
         Ok(objects)
     }
 
-    async fn expire_object(&self, object: &LogObject) -> Result<(), Error> {
-        let mut entries = match self.read_object(object).await? {
-            ObjectContent::Entries(entries) => entries,
-            ObjectContent::Gone => return Ok(()),
-            ObjectContent::Unreadable(reason) => {
-                tracing::warn!(path = %object.path, %reason, "cannot mask the expired values in an object of the query log; delete it");
-                return Ok(());
-            }
+    async fn expire_object(&self, object: &LogObject, finished: &Stamps) -> Result<(), Error> {
+        let Some(mut entries) = self.read_for_sweep(object, finished).await? else {
+            return Ok(());
         };
         let mask = move || {
             for entry in &mut entries {
                 mask_expired_values(entry);
             }
-            Vec::from_iter(entries.into_iter().map(Arc::new))
+            entries
         };
         let entries = takt_kit::blocking(mask).await;
 
-        let copy = self.write_object_with_suffix(object.dir(), entries, EXPIRED_SUFFIX);
-        let copies = [copy.await?];
-        let sources = std::slice::from_ref(object);
-        self.finish_replacement(sources, &copies).await.map(drop)
+        self.replace_object(object, entries, EXPIRED_SUFFIX).await?;
+        Ok(())
+    }
+
+    async fn rewrite_stale_object(
+        &self,
+        object: &LogObject,
+        finished: &Stamps,
+    ) -> Result<(), Error> {
+        if let Some(entries) = self.read_for_sweep(object, finished).await? {
+            self.replace_object(object, entries, object.suffix())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the object is gone or unreadable.
+    async fn read_for_sweep(
+        &self,
+        object: &LogObject,
+        finished: &Stamps,
+    ) -> Result<Option<Vec<QueryLogEntry>>, Error> {
+        match self.read_object(object, finished).await? {
+            ObjectContent::Entries(entries) => Ok(Some(entries)),
+            ObjectContent::Gone => Ok(None),
+            ObjectContent::Unreadable(reason) => {
+                tracing::warn!(path = %object.path, %reason, "cannot mask the expired values in an object of the query log; delete it");
+                Ok(None)
+            }
+        }
     }
 }

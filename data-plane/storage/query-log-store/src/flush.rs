@@ -1,11 +1,13 @@
 //! Writes this process's entries to the object store.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use takt_kit::{Problem, Problems};
 use takt_model::TenantId;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::stamps::Stamps;
 use crate::{Error, QueryLogStore};
 
 /// The period that one entry for the evaluations of a rule covers.
@@ -33,9 +35,13 @@ impl QueryLogStore {
         }
         self.holders.catch_up().await?;
         let generations = self.holders.generations();
+        let stamps = Stamps::new(generations.clone());
 
         for batch in self.recorder.pending_batches() {
-            let entries = batch.entries.clone();
+            let mut entries = batch.entries.clone();
+            for entry in &mut entries {
+                stamps.raise(Arc::make_mut(entry));
+            }
             let object = self.write_object(self.batches_dir(), entries).await?;
 
             let caught_up = self.holders.catch_up().await;

@@ -13,6 +13,7 @@ mod list;
 mod objects;
 mod remove;
 mod sort;
+mod stamps;
 
 use std::sync::Arc;
 use std::time::Duration;

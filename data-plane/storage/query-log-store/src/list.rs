@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use takt_model::UnixNano;
-use takt_query_log::{EntryFilter, EntryKey, QueryLogEntry, apply_attribute_rules};
+use takt_query_log::{EntryFilter, EntryKey, Erasure, QueryLogEntry, apply_attribute_rules};
 
 use crate::objects::{CONCURRENCY, LogObject, MAX_ATTEMPTS, ObjectContent, run_concurrently};
 use crate::{Error, QueryLogStore};
@@ -33,8 +33,12 @@ struct PageBuilder<'a> {
 
 impl PageBuilder<'_> {
     fn add(&mut self, entries: Vec<QueryLogEntry>) {
-        for entry in entries {
-            if self.filter.matches(&entry) {
+        for mut entry in entries {
+            // A stale copy must not hide the one that the redaction has checked.
+            let is_worse_copy = self.entries.contains_key(&entry.key())
+                && !Erasure::everything().apply(&mut entry.clone());
+            if self.filter.matches(&entry) && !is_worse_copy {
+                entry.generations.clear();
                 self.entries.insert(entry.key(), entry);
             }
             if self.entries.len() > self.filter.limit.saturating_add(1) {
@@ -121,6 +125,7 @@ impl QueryLogStore {
         };
         page.add(unflushed);
 
+        let finished = self.read_finished_stamps().await?;
         let objects = self.list_candidates(filter).await?;
         for (at, chunk) in objects.chunks(CONCURRENCY).enumerate() {
             let newest_unread = chunk[0].newest;
@@ -134,7 +139,7 @@ impl QueryLogStore {
 
             let mut reads = Vec::new();
             for object in chunk {
-                reads.push(self.read_object(object));
+                reads.push(self.read_object(object, &finished));
             }
             for (object, content) in chunk.iter().zip(run_concurrently(reads).await?) {
                 match content {

@@ -1,8 +1,8 @@
 //! Names, reads, writes and replaces the objects of the log.
 //!
 //! ```text
-//! @query-log/batches/<newest>-<oldest>-<id>
-//! @query-log/<start of the day>/<tenant>/<newest>-<oldest>-<id>[-expired]
+//! @query-log/batches/<newest>-<oldest>-<id>-<lowest stamp>
+//! @query-log/<start of the day>/<tenant>/<newest>-<oldest>-<id>-<lowest stamp>[-expired]
 //! ```
 
 use std::collections::BTreeSet;
@@ -14,6 +14,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_query_log::QueryLogEntry;
 use takt_query_log::format::{self, FormatError};
 
+use crate::stamps::Stamps;
 use crate::{Error, QueryLogStore};
 
 const DAY_SECONDS: u64 = 24 * 60 * 60;
@@ -44,6 +45,19 @@ impl LogObject {
         })
     }
 
+    /// Returns the lowest stamp of the entries, or `None` if release 0.3.0 has written the object.
+    pub(crate) fn lowest_stamp(&self) -> Option<u64> {
+        self.path.filename()?.split('-').nth(3)?.parse().ok()
+    }
+
+    /// Returns [`EXPIRED_SUFFIX`] if the name ends with it, and otherwise nothing.
+    pub(crate) fn suffix(&self) -> &'static str {
+        match self.path.as_ref().ends_with(EXPIRED_SUFFIX) {
+            true => EXPIRED_SUFFIX,
+            false => "",
+        }
+    }
+
     pub(crate) fn dir(&self) -> Path {
         let depth = self.path.parts().count();
         self.path.parts().take(depth - 1).collect()
@@ -67,6 +81,11 @@ pub(crate) fn day_of(time: UnixNano) -> u64 {
 pub(crate) fn tenant_of(dir: &Path) -> Option<TenantId> {
     // The asterisk is the only character of a tenant ID that object paths escape.
     TenantId::new(&dir.filename()?.replace("%2A", "*")).ok()
+}
+
+fn lowest_stamp_of(entries: &[Arc<QueryLogEntry>]) -> u64 {
+    let stamps = entries.iter().flat_map(|entry| entry.generations.values());
+    stamps.min().copied().unwrap_or_default()
 }
 
 /// Awaits `requests`, a few at a time, and returns their results in order.
@@ -119,11 +138,24 @@ impl QueryLogStore {
         Ok(run_concurrently(listings).await?.concat())
     }
 
-    pub(crate) async fn read_object(&self, object: &LogObject) -> Result<ObjectContent, Error> {
+    /// Reads an object, and masks the entries whose stamps are lower than `finished`.
+    pub(crate) async fn read_object(
+        &self,
+        object: &LogObject,
+        finished: &Stamps,
+    ) -> Result<ObjectContent, Error> {
         let Some(bytes) = self.store.read_query_log_object(&object.path).await? else {
             return Ok(ObjectContent::Gone);
         };
-        let entries = takt_kit::blocking(move || format::decode(&bytes)).await;
+        let finished = finished.clone();
+        let decode = move || -> Result<Vec<QueryLogEntry>, FormatError> {
+            let mut entries = format::decode(&bytes)?;
+            for entry in &mut entries {
+                finished.mask_if_stale(entry);
+            }
+            Ok(entries)
+        };
+        let entries = takt_kit::blocking(decode).await;
         Ok(entries.map_or_else(ObjectContent::Unreadable, ObjectContent::Entries))
     }
 
@@ -136,7 +168,7 @@ impl QueryLogStore {
         self.write_object_with_suffix(dir, entries, "").await
     }
 
-    pub(crate) async fn write_object_with_suffix(
+    async fn write_object_with_suffix(
         &self,
         dir: Path,
         entries: Vec<Arc<QueryLogEntry>>,
@@ -145,8 +177,9 @@ impl QueryLogStore {
         let times = Vec::from_iter(entries.iter().map(|entry| entry.started_at));
         let newest = times.iter().max().copied().unwrap_or_default();
         let oldest = times.iter().min().copied().unwrap_or_default();
+        let stamp = lowest_stamp_of(&entries);
         let id = takt_kit::ids::random_uuid().simple();
-        let path = dir.join(format!("{}-{}-{id}{suffix}", newest.0, oldest.0));
+        let path = dir.join(format!("{}-{}-{id}-{stamp}{suffix}", newest.0, oldest.0));
 
         let encode = move || format::encode(entries.iter().map(Arc::as_ref));
         let bytes = takt_kit::blocking(encode).await?;
@@ -166,6 +199,24 @@ impl QueryLogStore {
             deletions.push(async move { deletion.await.map_err(Error::from) });
         }
         run_concurrently(deletions).await.map(drop)
+    }
+
+    /// Replaces one object with `entries`. Returns the new object, or `None` if another process has
+    /// replaced `object` first.
+    pub(crate) async fn replace_object(
+        &self,
+        object: &LogObject,
+        entries: Vec<QueryLogEntry>,
+        suffix: &str,
+    ) -> Result<Option<LogObject>, Error> {
+        let entries = Vec::from_iter(entries.into_iter().map(Arc::new));
+        let copies = [self
+            .write_object_with_suffix(object.dir(), entries, suffix)
+            .await?];
+        let sources = std::slice::from_ref(object);
+        let is_replaced = self.finish_replacement(sources, &copies).await?;
+        let [copy] = copies;
+        Ok(is_replaced.then_some(copy))
     }
 
     /// Deletes `sources`, which are in one directory, now that `copies` contain their entries.

@@ -1,6 +1,6 @@
 //! Removes data from the log: redacted values, deleted tenants and expired objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use takt_follower::TenantState;
@@ -10,6 +10,7 @@ use takt_query_log::{Erasure, QueryLogEntry};
 use crate::objects::{
     CONCURRENCY, LogObject, MAX_ATTEMPTS, ObjectContent, day_of, run_concurrently, tenant_of,
 };
+use crate::stamps::Stamps;
 use crate::{Error, QueryLogStore};
 
 /// The start and the ID of an entry, which all of its copies share.
@@ -22,16 +23,18 @@ fn key_of(entry: &QueryLogEntry) -> EntryKey {
 /// The entries to which a redaction applies.
 #[derive(Clone)]
 enum Selection {
-    Tenant(TenantId),
+    /// All entries of a tenant, and the stamp that they get.
+    Tenant(TenantId, Stamps),
     /// The copies of these entries in the logs of all tenants.
     Copies(Arc<BTreeSet<EntryKey>>),
 }
 
 impl Selection {
-    fn includes(&self, entry: &QueryLogEntry) -> bool {
+    /// Applies `erasure` to an entry if it is selected. Returns whether the entry has changed.
+    fn erase(&self, entry: &mut QueryLogEntry, erasure: &Erasure) -> bool {
         match self {
-            Self::Tenant(tenant) => entry.tenants.contains(tenant),
-            Self::Copies(keys) => keys.contains(&key_of(entry)),
+            Self::Tenant(_, stamps) => erasure.apply(entry) | stamps.raise(entry),
+            Self::Copies(keys) => keys.contains(&key_of(entry)) && erasure.apply(entry),
         }
     }
 }
@@ -46,6 +49,7 @@ impl QueryLogStore {
         tenant: &TenantId,
         erasure: &Arc<Erasure>,
     ) -> Result<(), Error> {
+        let generation = self.store.read_generation(tenant).await?;
         self.collect_tenant_entries(tenant).await?;
 
         // The other tenants' copies come first, because a retry finds them by the unmasked entry.
@@ -54,7 +58,9 @@ impl QueryLogStore {
             let copies = Selection::Copies(Arc::new(shared));
             self.erase_selection(&copies, erasure).await?;
         }
-        self.erase_selection(&Selection::Tenant(tenant.clone()), erasure)
+
+        let stamps = Stamps::new(BTreeMap::from([(tenant.clone(), generation)]));
+        self.erase_selection(&Selection::Tenant(tenant.clone(), stamps), erasure)
             .await
     }
 
@@ -64,6 +70,7 @@ impl QueryLogStore {
         tenant: &TenantId,
         erasure: &Arc<Erasure>,
     ) -> Result<BTreeSet<EntryKey>, Error> {
+        let finished = self.read_finished_stamps().await?;
         let mut shared = BTreeSet::new();
         let mut visited = BTreeSet::new();
         for _ in 0..MAX_ATTEMPTS {
@@ -76,7 +83,7 @@ impl QueryLogStore {
             for chunk in objects.chunks(CONCURRENCY) {
                 let mut reads = Vec::new();
                 for object in chunk {
-                    reads.push(self.read_entries(object));
+                    reads.push(self.read_entries(object, &finished));
                 }
                 let entries = run_concurrently(reads).await?;
 
@@ -99,6 +106,8 @@ impl QueryLogStore {
         selection: &Selection,
         erasure: &Arc<Erasure>,
     ) -> Result<(), Error> {
+        let finished = self.read_finished_stamps().await?;
+
         // Another process can copy an object before it is rewritten, so repeat until none is new.
         let mut clean = BTreeSet::new();
         for _ in 0..MAX_ATTEMPTS {
@@ -112,7 +121,12 @@ impl QueryLogStore {
                 let mut rewrites = Vec::new();
                 for object in chunk {
                     let erasure = Arc::clone(erasure);
-                    rewrites.push(self.erase_in_object(object, selection.clone(), erasure));
+                    rewrites.push(self.erase_in_object(
+                        object,
+                        selection.clone(),
+                        erasure,
+                        &finished,
+                    ));
                 }
                 clean.extend(run_concurrently(rewrites).await?.into_iter().flatten());
             }
@@ -122,7 +136,7 @@ impl QueryLogStore {
 
     async fn list_selected_objects(&self, selection: &Selection) -> Result<Vec<LogObject>, Error> {
         let keys = match selection {
-            Selection::Tenant(tenant) => return self.list_all_objects_of(tenant).await,
+            Selection::Tenant(tenant, _) => return self.list_all_objects_of(tenant).await,
             Selection::Copies(keys) => keys,
         };
 
@@ -138,8 +152,12 @@ impl QueryLogStore {
     }
 
     /// Returns `None` if another process has replaced `object`. Fails if it is unreadable.
-    async fn read_entries(&self, object: &LogObject) -> Result<Option<Vec<QueryLogEntry>>, Error> {
-        match self.read_object(object).await? {
+    async fn read_entries(
+        &self,
+        object: &LogObject,
+        finished: &Stamps,
+    ) -> Result<Option<Vec<QueryLogEntry>>, Error> {
+        match self.read_object(object, finished).await? {
             ObjectContent::Entries(entries) => Ok(Some(entries)),
             ObjectContent::Gone => Ok(None),
             ObjectContent::Unreadable(reason) => {
@@ -156,26 +174,23 @@ impl QueryLogStore {
         object: &LogObject,
         selection: Selection,
         erasure: Arc<Erasure>,
+        finished: &Stamps,
     ) -> Result<Option<LogObject>, Error> {
-        let Some(mut entries) = self.read_entries(object).await? else {
+        let Some(mut entries) = self.read_entries(object, finished).await? else {
             return Ok(None);
         };
         let erase = move || {
             let mut has_changed = false;
-            for entry in entries.iter_mut().filter(|entry| selection.includes(entry)) {
-                has_changed |= erasure.apply(entry);
+            for entry in &mut entries {
+                has_changed |= selection.erase(entry, &erasure);
             }
-            has_changed.then(|| Vec::from_iter(entries.into_iter().map(Arc::new)))
+            has_changed.then_some(entries)
         };
         let Some(entries) = takt_kit::blocking(erase).await else {
             return Ok(Some(object.clone()));
         };
 
-        let copies = [self.write_object(object.dir(), entries).await?];
-        let sources = std::slice::from_ref(object);
-        let is_replaced = self.finish_replacement(sources, &copies).await?;
-        let [copy] = copies;
-        Ok(is_replaced.then_some(copy))
+        self.replace_object(object, entries, object.suffix()).await
     }
 
     /// Deletes a tenant's log.

@@ -94,6 +94,7 @@ impl QueryLogStore {
 
     /// Reads the first of `batches`, as many as fit in memory.
     async fn load_batches(&self, batches: &[LogObject]) -> Result<LoadedBatches, Error> {
+        let finished = self.read_finished_stamps().await?;
         let mut loaded = LoadedBatches::default();
         let mut bytes = 0;
         for batch in batches {
@@ -102,7 +103,7 @@ impl QueryLogStore {
             }
             loaded.visited += 1;
 
-            match self.read_object(batch).await? {
+            match self.read_object(batch, &finished).await? {
                 ObjectContent::Entries(entries) => {
                     bytes += entries.iter().map(QueryLogEntry::size).sum::<usize>();
                     loaded.entries.extend(entries);
@@ -176,6 +177,7 @@ impl QueryLogStore {
         for entry in group.entries {
             let mut copy = entry.clone();
             copy.tenants = vec![group.tenant.clone()];
+            copy.generations.retain(|tenant, _| tenant == group.tenant);
             copies.push(Arc::new(copy));
         }
         let dir = self.tenant_dir(group.day, group.tenant);

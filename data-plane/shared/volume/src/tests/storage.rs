@@ -229,6 +229,51 @@ async fn a_slow_merge_does_not_bring_an_erased_name_back() {
 }
 
 #[tokio::test]
+async fn a_late_write_of_a_crashed_process_shows_no_names_and_loses_them_in_the_next_sweep() {
+    let (store, tenant) = (new_store(), shop());
+    let recorder = VolumeRecorder::default();
+    let sent = record(&recorder, "GET /ada", MONDAY);
+    save(&recorder, &store).await;
+    let key = store.list_volume_profiles(&tenant).await.unwrap()[0];
+    let read = async || {
+        store
+            .read_volume_profile(&tenant, key)
+            .await
+            .unwrap()
+            .unwrap()
+    };
+    let late = read().await;
+
+    redact_ada(&store).await;
+    store.put_volume_profile(&tenant, key, late).await.unwrap();
+    assert!(!has_name(&store, "GET /ada").await);
+
+    sweep(&store, at(MONDAY)).await;
+    let stored = Profile::decode(&read().await).unwrap();
+    assert!(stored.names.find(b"GET /ada").is_none());
+    assert_near(total_bytes(vec![stored]), sent, 1e-5);
+}
+
+#[tokio::test]
+async fn the_profiles_that_a_redaction_has_checked_keep_their_names() {
+    let (store, tenant) = (new_store(), shop());
+    let recorder = VolumeRecorder::default();
+    record(&recorder, "GET /bob", MONDAY + 25 * HOUR);
+    save(&recorder, &store).await;
+    let unstamped = include_bytes!("profile-1.bin").to_vec();
+    let key = ProfileKey { day: MONDAY, id: 1 };
+    store
+        .put_volume_profile(&tenant, key, unstamped.into())
+        .await
+        .unwrap();
+
+    redact_ada(&store).await;
+    sweep(&store, at(MONDAY)).await;
+
+    assert!(has_name(&store, "GET /bob").await && has_name(&store, "GET /").await);
+}
+
+#[tokio::test]
 async fn an_object_of_a_newer_release_is_reported_and_survives_a_merge() {
     let store = new_store();
     let profiles = ProfileStore::new(&store);

@@ -3,6 +3,7 @@
 
 mod masking;
 mod recording;
+mod stamps;
 mod storage;
 
 use std::sync::Arc;
