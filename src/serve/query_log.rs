@@ -34,14 +34,19 @@ impl ServerBuilder<'_> {
         recorder.register_metrics(&mut self.registry);
         let others = RemoteQueries(storage.other_processes());
 
-        let unstored = UnstoredQueries(recorder.clone());
-        storage.holders.register(&inventory::QUERY_LOG, unstored);
+        let file = self.settings.journal.dir.join("query-log.pending");
+        let unstored = UnstoredQueries::open(recorder, file);
+        storage
+            .holders
+            .register(&inventory::QUERY_LOG, unstored.clone());
+        let saver = unstored.clone().run_saver();
+        self.stages.api.spawn_until_stopped("query_log_file", saver);
 
         let flushed = others.clone();
         let log = QueryLogStore::new(
             self.settings.query_log,
             storage.catalogue.store().clone(),
-            recorder,
+            unstored,
             storage.holders.clone(),
             storage.view.clone(),
             Arc::clone(&self.clock),

@@ -312,6 +312,20 @@ impl QueryRecorder {
         entries.into_iter().map(Arc::unwrap_or_clone).collect()
     }
 
+    /// Returns all entries that are not stored yet, including the current summaries.
+    #[must_use]
+    pub fn all_unflushed(&self) -> Vec<Arc<QueryLogEntry>> {
+        self.0.state.lock().pending.all().cloned().collect()
+    }
+
+    /// Adds the entries that an earlier run of this process has not stored.
+    pub fn restore(&self, entries: Vec<QueryLogEntry>) {
+        let mut state = self.0.state.lock();
+        for entry in entries {
+            state.pending.push(Arc::new(entry));
+        }
+    }
+
     /// Ends the current summaries of rule evaluations, so that the next batches contain them.
     pub fn close_summaries(&self) {
         self.0.state.lock().pending.close_summaries();

@@ -100,7 +100,7 @@ pub const INCIDENTS: Owner = Owner {
 pub const QUERY_LOG: Owner = Owner {
     name: "query log",
     content: Content::Derived,
-    paths: &[(Store, "@query-log")],
+    paths: &[(Store, "@query-log"), (DataDir, "journal/query-log.*")],
 };
 
 pub const DECISION_COUNTS: Owner = Owner {

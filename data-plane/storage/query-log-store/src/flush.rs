@@ -30,14 +30,14 @@ impl QueryLogStore {
 
     /// Returns false if a redaction has finished during a write. That write is then undone.
     async fn try_flush(&self) -> Result<bool, Error> {
-        if self.recorder.pending_batches().is_empty() {
+        if self.recorder().pending_batches().is_empty() {
             return Ok(true);
         }
         self.holders.catch_up().await?;
         let generations = self.holders.generations();
         let stamps = Stamps::new(generations.clone());
 
-        for batch in self.recorder.pending_batches() {
+        for batch in self.recorder().pending_batches() {
             let mut entries = batch.entries.clone();
             for entry in &mut entries {
                 stamps.raise(Arc::make_mut(entry));
@@ -50,7 +50,7 @@ impl QueryLogStore {
                 caught_up?;
                 return Ok(false);
             }
-            self.recorder.mark_stored(&batch);
+            self.recorder().mark_stored(&batch);
         }
         Ok(true)
     }
@@ -62,12 +62,12 @@ impl QueryLogStore {
     pub async fn flush_tenant(&self, tenant: &TenantId) -> Result<(), Error> {
         let ended = timeout(
             RUNNING_TIMEOUT,
-            self.recorder.wait_for_running_reads(tenant),
+            self.recorder().wait_for_running_reads(tenant),
         );
         ended.await.map_err(|_| Error::StillRunning)?;
 
-        self.recorder.forget_slowest(tenant);
-        self.recorder.close_summaries();
+        self.recorder().forget_slowest(tenant);
+        self.recorder().close_summaries();
         self.flush().await
     }
 
@@ -78,15 +78,15 @@ impl QueryLogStore {
         loop {
             tokio::select! {
                 () = sleep(self.settings.flush_interval) => {}
-                () = self.recorder.wait_for_full_batch() => {}
+                () = self.recorder().wait_for_full_batch() => {}
             }
             if summaries_began.elapsed() >= SUMMARY_PERIOD {
-                self.recorder.close_summaries();
+                self.recorder().close_summaries();
                 summaries_began = Instant::now();
             }
 
             let flushed = self.flush().await;
-            let lost = self.recorder.lost_entries() - reported_loss;
+            let lost = self.recorder().lost_entries() - reported_loss;
             match flushed {
                 Ok(()) => {
                     if lost > 0 {
@@ -104,18 +104,16 @@ impl QueryLogStore {
         }
     }
 
-    /// Stores the remaining entries, or logs how many are lost.
+    /// Stores the remaining entries. If that fails, they stay on disk for the next start.
     pub async fn flush_at_shutdown(&self) {
-        self.recorder.close_summaries();
-        let error = match timeout(SHUTDOWN_TIMEOUT, self.flush()).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error,
-            Err(_) => takt_store::Error::Timeout.into(),
-        };
-
-        let batches = self.recorder.pending_batches();
-        let lost: usize = batches.iter().map(|batch| batch.entries.len()).sum();
-        tracing::warn!(lost, %error, "cannot store the last entries of the query log");
+        self.recorder().close_summaries();
+        let flushed = timeout(SHUTDOWN_TIMEOUT, self.flush()).await;
+        if let Err(error) = flushed.unwrap_or_else(|_| Err(takt_store::Error::Timeout.into())) {
+            tracing::warn!(%error, "cannot store the last entries of the query log; the next start stores them");
+        }
+        if let Err(error) = self.unstored.save().await {
+            tracing::warn!(%error, "cannot save the last entries of the query log on disk");
+        }
     }
 }
 

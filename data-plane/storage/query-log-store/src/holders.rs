@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use takt_lifecycle::{Erasure, Holder, HolderError, Retention, async_trait};
 use takt_model::TenantId;
-use takt_query_log::QueryRecorder;
 
 use crate::QueryLogStore;
 
@@ -26,27 +25,5 @@ impl Holder for QueryLogStore {
 
     async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
         Ok(Box::pin(self.delete_queries(tenant)).await?)
-    }
-}
-
-/// The running reads of this process, and the entries that it has not stored yet.
-#[derive(Debug)]
-pub struct UnstoredQueries(pub QueryRecorder);
-
-#[async_trait]
-impl Holder for UnstoredQueries {
-    async fn expire(&self, _: &Retention) -> Result<(), HolderError> {
-        Ok(())
-    }
-
-    async fn erase(&self, tenant: &TenantId, erasure: &Arc<Erasure>) -> Result<(), HolderError> {
-        let (recorder, tenant, erasure) = (self.0.clone(), tenant.clone(), Arc::clone(erasure));
-        takt_kit::blocking(move || recorder.erase(&tenant, &erasure)).await;
-        Ok(())
-    }
-
-    async fn purge(&self, tenant: &TenantId) -> Result<(), HolderError> {
-        self.0.purge(tenant);
-        Ok(())
     }
 }

@@ -14,6 +14,7 @@ mod objects;
 mod remove;
 mod sort;
 mod stamps;
+mod unstored;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +28,8 @@ use takt_query_log::QueryRecorder;
 use takt_query_log::format::FormatError;
 use takt_store::Store;
 
-pub use holders::UnstoredQueries;
 pub use list::LogPage;
+pub use unstored::UnstoredQueries;
 
 /// The settings of the query log.
 #[derive(Debug, Clone, Copy)]
@@ -71,7 +72,7 @@ pub type PeerFlusher = Arc<dyn Fn(TenantId) -> BoxFuture<'static, Vec<String>> +
 pub struct QueryLogStore {
     settings: Settings,
     store: Store,
-    recorder: QueryRecorder,
+    unstored: UnstoredQueries,
     holders: LocalHolders,
     view: ViewHandle,
     clock: Arc<dyn Clock>,
@@ -82,24 +83,24 @@ pub struct QueryLogStore {
 }
 
 impl QueryLogStore {
-    /// Creates the handle, and makes `recorder` keep entries if the log is enabled. Its
-    /// [`UnstoredQueries`] must be one of `holders`.
+    /// Creates the handle, and makes the recorder keep entries if the log is enabled. `unstored`
+    /// must be one of `holders`.
     #[must_use]
     pub fn new(
         settings: Settings,
         store: Store,
-        recorder: QueryRecorder,
+        unstored: UnstoredQueries,
         holders: LocalHolders,
         view: ViewHandle,
         clock: Arc<dyn Clock>,
     ) -> Self {
         if settings.is_enabled {
-            recorder.enable_log();
+            unstored.recorder.enable_log();
         }
         Self {
             settings,
             store,
-            recorder,
+            unstored,
             holders,
             view,
             clock,
@@ -116,6 +117,6 @@ impl QueryLogStore {
 
     #[must_use]
     pub fn recorder(&self) -> &QueryRecorder {
-        &self.recorder
+        &self.unstored.recorder
     }
 }

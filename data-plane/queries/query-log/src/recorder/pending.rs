@@ -103,7 +103,7 @@ impl PendingEntries {
         }
     }
 
-    fn push(&mut self, entry: Arc<QueryLogEntry>) {
+    pub(super) fn push(&mut self, entry: Arc<QueryLogEntry>) {
         self.insert(self.next_number, entry);
         self.next_number += 1;
 
@@ -200,9 +200,12 @@ impl PendingEntries {
         }
     }
 
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<QueryLogEntry>> {
+        self.waiting.values().chain(self.summaries.values())
+    }
+
     pub(super) fn matching(&self, filter: &EntryFilter) -> Vec<Arc<QueryLogEntry>> {
-        let entries = self.waiting.values().chain(self.summaries.values());
-        let entries = entries.filter(|entry| filter.matches(entry));
+        let entries = self.all().filter(|entry| filter.matches(entry));
         entries.cloned().collect()
     }
 

@@ -1,11 +1,13 @@
 //! Tests the query log, from the start of a read to its stored entry.
 #![cfg(test)]
 
+mod crashes;
 mod masking;
 mod recording;
 mod stamps;
 mod storage;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use takt_query_log::{
 };
 use takt_query_log_store::{QueryLogStore, Settings, UnstoredQueries};
 use takt_store::{Metrics, Store};
+use tempfile::TempDir;
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -41,6 +44,10 @@ fn search(query: &str) -> ReadRequest {
     ReadRequest::new("/api/search").with_parameter("q", query)
 }
 
+fn file_on(disk: &TempDir) -> PathBuf {
+    disk.path().join("query-log.pending")
+}
+
 /// One process, with a retention of 30 days.
 struct Process {
     log: QueryLogStore,
@@ -48,6 +55,8 @@ struct Process {
     objects: Arc<dyn ObjectStore>,
     view: ViewHandle,
     clock: ManualClock,
+    unstored: UnstoredQueries,
+    disk: TempDir,
 }
 
 impl Process {
@@ -57,6 +66,10 @@ impl Process {
     }
 
     fn with_objects(objects: Arc<dyn ObjectStore>, clock: ManualClock) -> Self {
+        Self::start(objects, clock, TempDir::new().unwrap())
+    }
+
+    fn start(objects: Arc<dyn ObjectStore>, clock: ManualClock, disk: TempDir) -> Self {
         let settings = Settings {
             is_enabled: true,
             retention: DAY * 30,
@@ -66,13 +79,14 @@ impl Process {
         let view = ViewHandle::new(View::default());
         let recorder = QueryRecorder::new(view.clone(), Arc::new(clock.clone()));
         let holders = LocalHolders::new(&store, view.clone(), None);
-        holders.register(&inventory::QUERY_LOG, UnstoredQueries(recorder.clone()));
+        let unstored = UnstoredQueries::open(recorder, file_on(&disk));
+        holders.register(&inventory::QUERY_LOG, unstored.clone());
         let time = Arc::new(clock.clone());
         Self {
             log: QueryLogStore::new(
                 settings,
                 store.clone(),
-                recorder,
+                unstored.clone(),
                 holders,
                 view.clone(),
                 time,
@@ -81,6 +95,8 @@ impl Process {
             objects,
             view,
             clock,
+            unstored,
+            disk,
         }
     }
 

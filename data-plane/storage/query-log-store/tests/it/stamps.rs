@@ -7,10 +7,10 @@ use takt_query_log::format;
 
 use crate::{Process, tenant};
 
-const SECRET_QUERY: &str = r#"{ .user = "secret" }"#;
+pub(crate) const SECRET_QUERY: &str = r#"{ .user = "secret" }"#;
 const MASKED_QUERY: &str = r#"{ .user = "[masked]" }"#;
 
-async fn redact(process: &Process) {
+pub(crate) async fn redact(process: &Process) {
     let holders =
         Holders::empty(&process.store).with_shared(&inventory::QUERY_LOG, process.log.clone());
     let redaction = Redaction {
