@@ -1,10 +1,12 @@
 //! The encoding of an entry (one object of a log in the bucket): `TAKTLOG1`, the length and CRC-32 of the header, the
 //! header as JSON, the checkpoints, and the records. Each of the last two is a zstd frame with a checksum, or absent.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use takt_model::TenantId;
 use uuid::Uuid;
 
 use crate::record;
@@ -16,6 +18,8 @@ const MAGIC_PREFIX: &[u8] = b"TAKTLOG";
 const BEFORE_HEAD: usize = MAGIC.len() + record::HEADER;
 /// The zstd level. It is a fast one, because every span is compressed before it is acknowledged.
 const LEVEL: i32 = 1;
+/// Maximum size of the tenants' names in a header. A longer header would need a second request to read.
+const MAX_TENANT_BYTES: usize = 2048;
 
 /// The type of an entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +60,10 @@ pub struct EntryHeader {
     pub fences: Vec<u64>,
     /// Compressed size of the checkpoints in bytes.
     pub notes: usize,
+    /// The tenants whose spans are in the records, in case those get damaged. Omitted if there are none or too many,
+    /// or if release 0.3.0 has written the entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenants: Option<BTreeSet<TenantId>>,
 }
 
 impl EntryHeader {
@@ -202,12 +210,22 @@ pub(super) fn encode(head: &mut EntryHeader, notes: &[Checkpoint], records: &[Ne
     };
     let packed = packed().expect("memory is a place to write to");
     (head.notes, head.bytes) = (packed.1, packed.2);
+    head.tenants = tenants_for_header(records);
     let text = serde_json::to_vec(head).expect("texts and numbers serialise");
     let length = u32::try_from(text.len()).expect("a head is short");
     let (length, crc) = (length.to_le_bytes(), crc32fast::hash(&text).to_le_bytes());
     [&MAGIC[..], &length, &crc, &text, &packed.0]
         .concat()
         .into()
+}
+
+fn tenants_for_header(records: &[NewRecord]) -> Option<BTreeSet<TenantId>> {
+    let with_spans = records.iter().filter(|record| !record.body.is_empty());
+    let tenants = BTreeSet::from_iter(with_spans.map(|record| record.tenant.clone()));
+    let json_bytes: usize = tenants.iter().map(|it| it.as_str().len() + 3).sum();
+    (1..=MAX_TENANT_BYTES)
+        .contains(&json_bytes)
+        .then_some(tenants)
 }
 
 fn zstd_encoder(out: &mut Vec<u8>) -> io::Result<zstd::Encoder<'static, &mut Vec<u8>>> {
@@ -218,9 +236,27 @@ fn zstd_encoder(out: &mut Vec<u8>) -> io::Result<zstd::Encoder<'static, &mut Vec
 
 #[cfg(test)]
 mod tests {
-    use takt_model::{TenantId, UnixNano};
+    use takt_model::UnixNano;
 
     use super::*;
+
+    #[test]
+    fn a_damaged_entry_still_names_the_tenants_of_its_spans() {
+        let [shop, bank] = ["shop", "bank"].map(|it| TenantId::new(it).unwrap());
+        let records = [
+            NewRecord::new(&shop, UnixNano(1), "spans".into()),
+            NewRecord::new(&bank, UnixNano(1), Bytes::new()),
+        ];
+        let mut header = EntryHeader {
+            records: 2,
+            ..EntryHeader::default()
+        };
+        let bytes = encode(&mut header, &[], &records);
+
+        let damaged = Entry::from_bytes(&bytes.slice(..bytes.len() - 1)).unwrap();
+        assert_eq!(damaged.records(), None);
+        assert_eq!(damaged.header.tenants, Some(BTreeSet::from([shop])));
+    }
 
     #[test]
     fn replacing_a_body_keeps_the_rest_of_the_entry() {

@@ -1,8 +1,7 @@
 //! Deletes the copies of damaged journal segments and entries (ADR 43).
 //!
 //! Takt has already reported their spans as lost. A redaction, a purge or the retention of a tenant deletes a copy that has
-//! that tenant's spans. If the damage hides whose spans a copy has, it counts as every tenant's. That is always so in
-//! the bucket, where all records of an entry are compressed together.
+//! that tenant's spans. If the damage hides whose spans a copy has, it counts as every tenant's.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -10,15 +9,18 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
+use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _};
+use takt_journal::bucket::Entry;
 use takt_journal::tenants_of_damaged_segment;
 use takt_lifecycle::{Erasure, Holder, HolderError, Retention, async_trait};
 use takt_model::{TenantId, UnixNano};
 
 use super::{
-    Leftovers, is_damaged_file, is_damaged_part, list_dirs, time_of_writing, unless_missing,
+    Leftovers, SPAN_TOPICS, is_damaged_file, is_damaged_part, list_dirs, time_of_writing,
+    unless_missing,
 };
 
 /// The damaged journal segments on this process's disk.
@@ -140,13 +142,33 @@ impl DamagedJournalObjects {
         }
 
         for object in damaged {
-            if cause.applies_to(time_of_writing(&object), None) {
+            let written = time_of_writing(&object);
+            if !cause.applies_to(written, None) {
+                continue;
+            }
+
+            let read = async { self.store.get(&object.location).await?.bytes().await };
+            let Some(content) = unless_missing(read.await)? else {
+                continue;
+            };
+            let tenants = tenants_of_damaged_entry(&object.location, &content);
+            if cause.applies_to(written, tenants.as_ref()) {
                 unless_missing(self.store.delete(&object.location).await)?;
                 tracing::warn!(object = %object.location, %cause, "deleted a damaged journal object that may contain expired or redacted spans; the lost spans of all of its tenants can no longer be recovered");
             }
         }
         Ok(())
     }
+}
+
+/// Returns `None` if the copy at `path` can have any tenant's data. Only a record of spans always belongs to one tenant.
+fn tenants_of_damaged_entry(path: &Path, content: &Bytes) -> Option<BTreeSet<TenantId>> {
+    let topic = path.as_ref().rsplit('/').nth(1)?;
+    let has_spans = SPAN_TOPICS.iter().any(|it| it.0 == topic);
+    Entry::from_bytes(content)
+        .filter(|_| has_spans)?
+        .header
+        .tenants
 }
 
 #[async_trait]
@@ -167,7 +189,48 @@ impl Holder for DamagedJournalObjects {
 
 #[cfg(test)]
 mod tests {
+    use object_store::memory::InMemory;
+
     use super::*;
+
+    /// Returns an entry of which only the header is left.
+    fn damaged_entry(tenants: Option<&str>) -> Vec<u8> {
+        let header = takt_journal::bucket::EntryHeader {
+            records: 1,
+            tenants: tenants.map(|it| BTreeSet::from([TenantId::new(it).unwrap()])),
+            ..Default::default()
+        };
+        let json = serde_json::to_vec(&header).unwrap();
+        let length = u32::try_from(json.len()).unwrap().to_le_bytes();
+        let checksum = crc32fast::hash(&json).to_le_bytes();
+        [&b"TAKTLOG1"[..], &length, &checksum, &json].concat()
+    }
+
+    #[tokio::test]
+    async fn a_purge_keeps_the_objects_of_other_tenants() {
+        let objects = DamagedJournalObjects {
+            store: Arc::new(InMemory::new()),
+            root: Path::default(),
+        };
+        let path = Path::from("logs/a.1.0/spans/00000000000000000007.damaged");
+
+        for (tenants, stays) in [(Some("bank"), true), (Some("shop"), false), (None, false)] {
+            objects
+                .store
+                .put(&path, damaged_entry(tenants).into())
+                .await
+                .unwrap();
+            objects
+                .purge(&TenantId::new("shop").unwrap())
+                .await
+                .unwrap();
+            assert_eq!(
+                objects.store.head(&path).await.is_ok(),
+                stays,
+                "{tenants:?}"
+            );
+        }
+    }
 
     #[test]
     fn a_redaction_keeps_a_copy_that_has_only_the_spans_of_other_tenants() {
