@@ -52,6 +52,13 @@ impl TokenSecret {
         (checksum(body) == found.as_bytes()).then(|| Self(text.to_owned()))
     }
 
+    /// Returns the valid secrets that `text` contains.
+    pub fn find_all(text: &str) -> impl Iterator<Item = Self> {
+        let length = SECRET_PREFIX.len() + BODY_CHARS + CHECKSUM_CHARS;
+        let starts = text.match_indices(SECRET_PREFIX);
+        starts.filter_map(move |(start, _)| Self::parse(text.get(start..start + length)?))
+    }
+
     #[must_use]
     pub fn hash(&self) -> TokenHash {
         TokenHash(Sha256::digest(self.0.as_bytes()).into())

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::kinds;
 use crate::ctl::schema::{MethodCommand, ServiceCommand};
-use crate::ctl::{flags, from_yaml, rule_definitions, show};
+use crate::ctl::{flags, from_yaml, misplaced_token, rule_definitions, show};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::yaml::{self, YamlEntry, YamlNode};
 
@@ -67,6 +67,7 @@ impl<'a> ResourceDocument<'a> {
         is_json: bool,
     ) -> Result<Self> {
         let (location, line) = (format!("`{file}`, document {number}"), node.position.line);
+        misplaced_token::check_document(node).with_context(|| location.clone())?;
         let yaml::YamlValue::Map(pairs) = &node.kind else {
             bail!("{location}: line {line}: expected a YAML mapping");
         };

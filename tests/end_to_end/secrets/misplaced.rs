@@ -100,7 +100,7 @@ async fn a_token_in_the_place_of_a_name_is_in_no_output_and_no_refusal() {
     }
 
     let refusals = ctl(&server, &["audit", "list-refusals", "-o", "json"]);
-    assert!(refusals.contains("<secret>"), "{refusals}");
+    assert!(refusals.contains("NAME_INVALID"), "{refusals}");
     for printed in [refusals, server.log()] {
         assert!(!printed.contains(token.reveal()), "{printed}");
     }

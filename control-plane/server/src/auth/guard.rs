@@ -1,6 +1,7 @@
 //! The middleware that authenticates and authorises requests to all API services.
 
 mod denial;
+mod misplaced_token;
 mod recheck;
 mod undo;
 
@@ -328,6 +329,8 @@ impl AuthGuard {
             if has_trailing_bytes(&frame) {
                 return Err(malformed_request_error());
             }
+            // This precedes the authorisation, whose errors and records name the request's tenant.
+            misplaced_token::check_request(call.method, &frame, &state)?;
             request = Request::from_parts(parts, frame.clone().into());
             request.extensions_mut().insert(reservation);
             Some(frame)
