@@ -33,7 +33,10 @@ pub use limits::{
 pub use redaction::CriteriaReference;
 pub use rule_scopes::{combine_attribute_rules, combine_groups, is_rule_field};
 pub use rules::RuleGroups;
-pub use secret::{MASK, Secret, SecretUrl, mask_credentials, mask_secrets, public_address};
+pub use secret::{
+    MASK, Secret, SecretUrl, is_secret_override, mask_credentials, mask_override, mask_secrets,
+    public_address, unmask_override,
+};
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
 pub use units::{

@@ -1,5 +1,6 @@
 //! Types for credentials. They cannot be printed or serialized by accident.
 
+mod headers;
 mod mask;
 
 use std::cmp::Reverse;
@@ -7,6 +8,7 @@ use std::fmt;
 
 use url::{Position, Url, form_urlencoded};
 
+pub use headers::{is_secret_override, mask_override, unmask_override};
 pub use mask::mask_credentials;
 
 /// The text that is printed in place of a secret.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use takt_model::{
     CostAttributionLabels, LimitError, Limits, OverridesPatch, Revision, TenantId, UnixNano,
-    attribute_rules, rules,
+    attribute_rules, mask_override, rules, unmask_override,
 };
 
 use crate::{CommandError, DecideResult, ResourceKey, ResourceKind, State, precondition};
@@ -74,12 +74,13 @@ pub struct LayerOverrides {
 
 impl LayerOverrides {
     /// Copies the fields that the admin API shows, which are all except the secret for hashes and the rules of release
-    /// 0.3.0.
+    /// 0.3.0. The values of headers are masked.
     #[must_use]
     pub fn public_fields(&self) -> BTreeMap<String, String> {
-        let mut fields = self.fields.to_map();
-        fields.retain(|name, _| !is_hidden(name));
+        let fields = self.fields.iter().filter(|(name, _)| !is_hidden(name));
         fields
+            .map(|(name, value)| (name.to_owned(), mask_override(name, value)))
+            .collect()
     }
 
     /// Parses the stored text values into a patch that can be applied to limits. Also returns the name and error of
@@ -241,8 +242,9 @@ pub(crate) fn decide(state: &State, command: &Command) -> DecideResult<Event> {
         OverridesCommand::Change { set, clear } => change_fields(layer, current, set, clear),
         OverridesCommand::Replace { fields } => {
             let fields = fields.iter();
-            let fields =
-                fields.map(|(name, text)| Ok((name.clone(), canonical_value(layer, name, text)?)));
+            let fields = fields.map(|(name, text)| {
+                Ok((name.clone(), canonical_value(layer, current, name, text)?))
+            });
             let fields = fields.collect::<Result<_, CommandError>>()?;
             let fields = with_current_hidden_values(fields, current);
             Ok(replace_fields(layer, current, &fields))
@@ -270,7 +272,7 @@ fn change_fields(
     }
     let mut events = Vec::new();
     for (name, text) in set {
-        let value = canonical_value(layer, name, text)?;
+        let value = canonical_value(layer, current, name, text)?;
         if current.fields.get(name) != Some(value.as_str()) {
             events.push(override_set_event(layer, name, value));
         }
@@ -325,7 +327,13 @@ fn override_cleared_event(layer: &OverrideLayer, name: &str) -> Event {
     }
 }
 
-fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<String, CommandError> {
+/// Validates `text`, and returns the value to store. A masked header keeps its value from `current`.
+fn canonical_value(
+    layer: &OverrideLayer,
+    current: &LayerOverrides,
+    name: &str,
+    text: &str,
+) -> Result<String, CommandError> {
     check_not_moved(name)?;
     if let OverrideLayer::UserConfigurable(_) = layer
         && !takt_model::is_user_configurable(name)
@@ -334,8 +342,11 @@ fn canonical_value(layer: &OverrideLayer, name: &str, text: &str) -> Result<Stri
     }
     let mut patch = OverridesPatch::default();
     patch.set(name, text).map_err(to_command_error)?;
-    let entry = patch.entries().into_iter().next();
-    Ok(entry.map_or_else(|| text.to_owned(), |(_, value)| value))
+    let Some((name, value)) = patch.entries().into_iter().next() else {
+        return Ok(text.to_owned());
+    };
+    unmask_override(name, &value, current.fields.get(name))
+        .map_err(|reason| to_command_error(LimitError::Value { name, reason }))
 }
 
 /// Checks that the override `name` can be cleared. An unknown name is accepted if the layer has a value for it, because

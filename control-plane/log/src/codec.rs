@@ -197,7 +197,7 @@ pub fn events_to_wire(events: &[Event]) -> Vec<stored::Event> {
     events
         .iter()
         .map(|event| with_public_policy(event_to_stored(event)))
-        .map(overrides::mask_hash_secret)
+        .map(overrides::mask_secrets)
         .collect()
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use takt_domain::overrides::{Command, LayerOverrides, OverridesCommand, override_warning};
 use takt_domain::{OverrideLayer, State};
-use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId};
+use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId, mask_override};
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
@@ -39,7 +39,10 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
                 name: known.field.name.to_owned(),
                 unit: known.field.unit.to_owned(),
                 doc: known.field.doc.trim().to_owned(),
-                built_in: built_in.remove(known.field.name).unwrap_or_default(),
+                built_in: built_in
+                    .remove(known.field.name)
+                    .map(|value| mask_override(known.field.name, &value))
+                    .unwrap_or_default(),
                 acted_on: known.is_implemented,
                 user_configurable: known.user_configurable,
                 per: known.field.per.to_owned(),
@@ -78,7 +81,7 @@ pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
         let layer = parse_override_layer(request.scope)?;
         let then = call.shared.log.state_at(to).await;
         let then = then.map_err(|error| past_state_error_status(&error))?;
-        let fields = stored_overrides(&then, &layer).public_fields();
+        let fields = stored_overrides(&then, &layer).fields.to_map();
         let (outcome, overrides) =
             change_override_layer(&call, layer, OverridesCommand::RollBack { fields, to }).await?;
         Ok(wire::RollbackOverridesResponse { outcome, overrides })
@@ -223,7 +226,7 @@ fn effective_overrides(
         let (value, source) = found.remove(known.field.name)?;
         Some(wire::Override {
             name: known.field.name.to_owned(),
-            value,
+            value: mask_override(known.field.name, &value),
             source: source.into(),
             unit: known.field.unit.to_owned(),
         })

@@ -75,7 +75,9 @@ pub(super) fn describe_unvalidated(request: &DynamicMessage, needed: &str) -> Ve
     let mut rows: Vec<[String; 2]> = overrides
         .map(|(name, value)| {
             let value = value.as_str().unwrap_or_default();
-            [show::key_text(name), value.to_owned()]
+            let name = show::key_text(name);
+            let value = takt_model::mask_override(&name, value);
+            [name, value]
         })
         .collect();
     rows.sort();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use takt_model::attribute_rules::{
     AttributeAction, AttributeRule, AttributeRules, HASH_SECRET_FIELD, SensitiveValue,
 };
-use takt_model::parse_duration;
+use takt_model::{is_secret_override, mask_override, parse_duration};
 
 use super::{format_amount, format_thousands, join_with_commas};
 use crate::time::DAY;
@@ -37,6 +37,9 @@ pub(super) fn format_limit(name: &str, value: &str) -> String {
     }
     if name == HASH_SECRET_FIELD {
         return "generated".to_owned();
+    }
+    if is_secret_override(name) {
+        return mask_override(name, value);
     }
     let mut fields = takt_model::all_overrides().map(|known| known.field);
     let Some(field) = fields.find(|field| field.name == name) else {

@@ -2,8 +2,8 @@
 
 use takt_domain::OverrideLayer;
 use takt_domain::overrides::{Event, LayerOverrides};
-use takt_model::MASK;
 use takt_model::attribute_rules::HASH_SECRET_FIELD;
+use takt_model::{MASK, mask_override};
 use takt_wire::takt::control::log::v1 as stored;
 use takt_wire::takt::control::log::v1::event::Event as Kind;
 use takt_wire::takt::control::log::v1::overrides_event::Event as Later;
@@ -69,12 +69,13 @@ impl Stored<Kind> for Event {
     }
 }
 
-/// Masks the value of an event that sets the secret for hashes, which API responses must not show.
-pub(super) fn mask_hash_secret(mut event: stored::Event) -> stored::Event {
-    if let Some(Kind::OverrideSet(set)) = &mut event.event
-        && set.name == HASH_SECRET_FIELD
-    {
-        MASK.clone_into(&mut set.value);
+/// Masks the value of an event that sets the secret for hashes or headers, which API responses must not show.
+pub(super) fn mask_secrets(mut event: stored::Event) -> stored::Event {
+    if let Some(Kind::OverrideSet(set)) = &mut event.event {
+        set.value = match set.name.as_str() {
+            HASH_SECRET_FIELD => MASK.to_owned(),
+            name => mask_override(name, &set.value),
+        };
     }
     event
 }

@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use takt_domain::access::Name;
 use takt_domain::{ResourceKey, State};
-use takt_model::Revision;
 use takt_model::attribute_rules::HASH_SECRET_FIELD;
+use takt_model::{Revision, mask_override};
 use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::control::v1 as wire;
 use takt_wire::takt::control::v1::node_row;
@@ -50,7 +50,7 @@ pub(crate) fn encode(state: &State, subject: &ResourceKey) -> Option<Bytes> {
     encode_row(state, subject, true)
 }
 
-/// Encodes the resource `subject` for a subscriber that must not receive the secret for hashes.
+/// Encodes the resource `subject` for a subscriber that must not receive the secret for hashes, or the values of headers.
 pub(crate) fn encode_without_secrets(state: &State, subject: &ResourceKey) -> Option<Bytes> {
     encode_row(state, subject, false)
 }
@@ -68,6 +68,9 @@ fn encode_row(state: &State, subject: &ResourceKey, with_secret: bool) -> Option
             layer.values = stored.fields.to_map();
             if !with_secret {
                 layer.values.remove(HASH_SECRET_FIELD);
+                for (name, value) in &mut layer.values {
+                    *value = mask_override(name, value);
+                }
             }
             let row = Some(Row::Overrides(layer));
             node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row })

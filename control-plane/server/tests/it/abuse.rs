@@ -11,6 +11,7 @@ mod ledger;
 mod licences;
 mod node;
 mod rules;
+mod secrets;
 mod session;
 mod stock;
 mod streams;

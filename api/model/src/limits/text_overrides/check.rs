@@ -232,24 +232,25 @@ fn to_json<T: Serialize>(value: &T) -> Result<String, String> {
 }
 
 pub(super) fn check_headers(text: &str) -> Result<String, String> {
-    let headers: BTreeMap<String, String> = parse_json(text)?;
-    if let Some((name, _)) = headers
-        .iter()
-        .find(|(_, value)| value.contains(char::is_control))
-    {
-        return Err(format!(
-            "the value of `{}` has a control character",
-            truncate(name)
-        ));
-    }
+    // The errors quote no invalid text, because it may contain a credential.
+    check_value_length(text)?;
+    let headers: BTreeMap<String, String> = serde_json::from_str(text).map_err(|_| {
+        r#"expected a JSON object of strings, such as `{"X-Team": "shop"}`"#.to_owned()
+    })?;
+
     let legal = |letter: char| letter.is_ascii_alphanumeric() || letter == '-' || letter == '_';
-    match headers
-        .keys()
-        .find(|name| name.is_empty() || !name.chars().all(legal))
-    {
-        Some(name) => Err(format!("`{}` is not a valid header name", truncate(name))),
-        None => to_json(&headers),
+    for (name, value) in &headers {
+        if name.is_empty() || !name.chars().all(legal) {
+            return Err("a header name must consist of letters, digits, `-` and `_`".to_owned());
+        }
+        if value.contains(char::is_control) {
+            return Err(format!(
+                "the value of `{}` has a control character",
+                truncate(name)
+            ));
+        }
     }
+    to_json(&headers)
 }
 
 /// Validates a JSON map from attributes to labels. An empty label stands for the sanitised attribute name.

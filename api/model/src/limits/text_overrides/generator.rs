@@ -128,7 +128,7 @@ pub(super) const FIELDS: &[TextOverrideDefinition] = &[
         "metrics_generator.remote_write_headers",
         JSON,
         check_headers,
-        "Headers sent with remote write requests, as a JSON object of strings. Do not put secrets here: anyone who can read overrides or the audit log can see them.",
+        "Headers sent with remote write requests, as a JSON object of strings. Takt shows each value as `<secret>`, and keeps the current value if you write that back.",
     ).with_default("{}"),
     define_user_override(
         "metrics_generator.ingestion_time_range_slack",
