@@ -5,6 +5,7 @@ mod azure;
 mod ca_file;
 mod container;
 mod credentials;
+mod directory;
 mod echoes;
 mod environment;
 mod federation;
@@ -252,7 +253,7 @@ fn read_file(path: &std::path::Path, what: &str) -> Result<Vec<u8>, Error> {
 fn local_client(path: &std::path::Path, read_only: bool) -> Result<BackendClient, Error> {
     let exists = match read_only {
         true => std::fs::read_dir(path).map(drop),
-        false => std::fs::create_dir_all(path),
+        false => directory::create_private(path),
     };
     exists.map_err(|source| Error::Directory {
         path: path.to_owned(),
