@@ -129,6 +129,10 @@ impl ViewState {
                 && !is_dry_run(&job)
             {
                 self.view.redacted_at = self.view.redacted_at.max(UnixNano(job.since));
+                if let Ok(tenant) = TenantId::new(&job.tenant) {
+                    let latest = self.view.redacted_tenants.entry(tenant).or_default();
+                    *latest = UnixNano(job.since).max(*latest);
+                }
             }
             match change.row {
                 _ if change.all => self.view.rows.remove_tenant_rows(&key),

@@ -54,6 +54,8 @@ pub struct View {
     pub decided_at: UnixNano,
     /// When the latest redaction of any tenant finished. Older lists of blocks can still lead to the redacted traces.
     pub redacted_at: UnixNano,
+    /// When each tenant's latest redaction finished, for as long as the control plane lists the job.
+    pub redacted_tenants: Map<TenantId, UnixNano>,
     pub defaults: Arc<Limits>,
     pub tenants: Map<TenantId, Tenant>,
     /// The times at which a tenant's billing terms start or end in mid-month, by tenant ID.

@@ -10,10 +10,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use takt_follower::{View, ViewHandle};
-use takt_model::TenantId;
+use takt_model::{TenantId, UnixNano};
 use takt_store::Store;
 use takt_store::generations::GenerationClaim;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::inventory::Owner;
 use crate::retention::is_deleted;
@@ -25,6 +25,8 @@ use crate::{
 /// How often the view is checked for a finished redaction or deletion.
 const CHECK_VIEW_EVERY: Duration = Duration::from_millis(250);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// Maximum time that one holder gets for an erasure while the store is unreachable.
+const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of unfinished attempts that are remembered for a tenant.
 const MAX_SERVED_CLAIMS: usize = 16;
 
@@ -52,15 +54,22 @@ pub struct LocalHolders(Arc<LocalState>);
 struct LocalState {
     store: Store,
     view: ViewHandle,
-    /// The file that keeps `generations` across restarts.
+    /// The file that keeps `applied` across restarts.
     file: Option<PathBuf>,
     holders: Mutex<Vec<Registered>>,
-    /// The generation up to which the holders have applied each tenant's redactions.
-    generations: Mutex<BTreeMap<TenantId, Generation>>,
+    applied: Mutex<AppliedRedactions>,
     /// The attempts that this process has served since each tenant's generation last changed.
-    /// Locked while `generations` changes.
+    /// Locked while `applied` changes.
     served: tokio::sync::Mutex<BTreeMap<TenantId, Vec<GenerationClaim>>>,
     send_gate: SendGate,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct AppliedRedactions {
+    /// The generation up to which the holders have applied each tenant's redactions.
+    generations: BTreeMap<TenantId, Generation>,
+    /// The holders have applied all redactions that the view shows as finished by this time.
+    finished_by: UnixNano,
 }
 
 impl LocalHolders {
@@ -68,13 +77,13 @@ impl LocalHolders {
     /// missed all redactions.
     #[must_use]
     pub fn new(store: &Store, view: ViewHandle, file: Option<PathBuf>) -> Self {
-        let generations = file.as_deref().map(load).unwrap_or_default();
+        let applied = file.as_deref().map(load).unwrap_or_default();
         Self(Arc::new(LocalState {
             store: store.clone(),
             view,
             file,
             holders: Mutex::default(),
-            generations: Mutex::new(generations),
+            applied: Mutex::new(applied),
             served: tokio::sync::Mutex::default(),
             send_gate: SendGate::closed(),
         }))
@@ -88,14 +97,14 @@ impl LocalHolders {
     /// Returns the generation up to which this process has applied a tenant's redactions.
     #[must_use]
     pub fn generation(&self, tenant: &TenantId) -> Generation {
-        let generations = self.0.generations.lock();
-        generations.get(tenant).copied().unwrap_or_default()
+        let applied = self.0.applied.lock();
+        applied.generations.get(tenant).copied().unwrap_or_default()
     }
 
     /// Returns the [`generation`](Self::generation) of each tenant that has had a redaction.
     #[must_use]
     pub fn generations(&self) -> BTreeMap<TenantId, Generation> {
-        self.0.generations.lock().clone()
+        self.0.applied.lock().generations.clone()
     }
 
     /// Returns the gate for requests to other systems. It is closed until
@@ -122,16 +131,19 @@ impl LocalHolders {
     /// # Errors
     /// Fails if the store is unreachable, or a holder fails.
     pub async fn catch_up(&self) -> Result<(), Error> {
+        let redacted_at = self.view().redacted_at;
         let stored = self.0.store.list_generations().await?;
-        self.catch_up_with(stored).await
+        self.catch_up_with(stored, redacted_at).await
     }
 
+    /// `redacted_at` is the time that the view had before `stored` was listed.
     pub(crate) async fn catch_up_with(
         &self,
         mut stored: BTreeMap<TenantId, Generation>,
+        redacted_at: UnixNano,
     ) -> Result<(), Error> {
         stored.retain(|tenant, generation| *generation > self.generation(tenant));
-        if stored.is_empty() {
+        if stored.is_empty() && redacted_at <= self.finished_by() {
             return Ok(());
         }
 
@@ -146,9 +158,43 @@ impl LocalHolders {
             }
 
             served.remove(&tenant);
-            self.0.generations.lock().insert(tenant, generation);
+            self.0.applied.lock().generations.insert(tenant, generation);
         }
+        self.advance_finished_by(redacted_at);
         self.save().await
+    }
+
+    /// Stands in for [`catch_up`](Self::catch_up) while the store is unreachable. Erases all names and
+    /// values of each tenant for which the view shows a redaction that this process has not checked.
+    ///
+    /// A holder that needs the store must neither delay the alerts nor make them reset at every check.
+    /// Each therefore gets one attempt with a time limit, and `catch_up` repeats the erasure later.
+    pub(crate) async fn catch_up_with_view(&self) {
+        let (view, finished_by) = (self.view(), self.finished_by());
+        let redacted = view.redacted_tenants.iter();
+        let missed = redacted.filter(|(_, at)| **at > finished_by);
+        let missed = Vec::from_iter(missed.map(|(tenant, _)| tenant.clone()));
+
+        let everything = Arc::new(Erasure::everything());
+        let holders = self.0.holders.lock().clone();
+        for tenant in &missed {
+            for Registered { owner, holder } in &holders {
+                let erased = timeout(HOLDER_TIMEOUT, holder.erase(tenant, &everything)).await;
+                if let Err(error) = erased.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                    tracing::warn!(%tenant, %error, "cannot erase a missed redaction from the {owner} yet");
+                }
+            }
+        }
+        self.advance_finished_by(view.redacted_at);
+    }
+
+    fn advance_finished_by(&self, redacted_at: UnixNano) {
+        let mut applied = self.0.applied.lock();
+        applied.finished_by = applied.finished_by.max(redacted_at);
+    }
+
+    fn finished_by(&self) -> UnixNano {
+        self.0.applied.lock().finished_by
     }
 
     /// Whether one of `claims` is the only redaction that this process lacks for `generation`.
@@ -256,20 +302,19 @@ impl LocalHolders {
         let Some(file) = self.0.file.clone() else {
             return Ok(());
         };
-        let json = serde_json::to_vec(&*self.0.generations.lock()).map_err(io::Error::from)?;
+        let json = serde_json::to_vec(&*self.0.applied.lock()).map_err(io::Error::from)?;
         let write = move || takt_kit::file::replace_atomically(&file, |it| it.write_all(&json));
         Ok(takt_kit::blocking(write).await?)
     }
 }
 
-fn load(file: &std::path::Path) -> BTreeMap<TenantId, Generation> {
-    let read = || -> io::Result<BTreeMap<TenantId, Generation>> {
-        Ok(serde_json::from_slice(&std::fs::read(file)?)?)
-    };
+fn load(file: &std::path::Path) -> AppliedRedactions {
+    let read =
+        || -> io::Result<AppliedRedactions> { Ok(serde_json::from_slice(&std::fs::read(file)?)?) };
     read().unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
             tracing::warn!(%error, path = %file.display(), "cannot read which redactions this process has applied; it discards its own copies of the redacted tenants' names and values");
         }
-        BTreeMap::new()
+        AppliedRedactions::default()
     })
 }

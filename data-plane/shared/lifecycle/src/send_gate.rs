@@ -19,6 +19,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 /// state. The default gate is always open.
 ///
 /// The gate also opens if the check fails, because alerts must get out during an outage of the store.
+/// The process then relies on the view to show the redactions that it has missed.
 /// A sender that can retry without a loss then checks [`must_hold_back`](Self::must_hold_back).
 #[derive(Debug, Clone)]
 pub struct SendGate {
@@ -122,9 +123,10 @@ impl LocalHolders {
     /// Catches up, and returns the time from which the result counts.
     async fn check_before_sending(&self) -> Instant {
         let began = Instant::now();
+        let redacted_at = self.view().redacted_at;
         let listed = timeout(STORE_TIMEOUT, self.store().list_generations()).await;
         let caught_up = match listed.unwrap_or(Err(takt_store::Error::Timeout)) {
-            Ok(stored) => self.catch_up_with(stored).await,
+            Ok(stored) => self.catch_up_with(stored, redacted_at).await,
             Err(error) => Err(error.into()),
         };
 
@@ -133,7 +135,8 @@ impl LocalHolders {
         match caught_up {
             Ok(()) => began,
             Err(error) => {
-                tracing::warn!(%error, "cannot check for missed redactions; sending alerts and recorded series anyway");
+                tracing::warn!(%error, "cannot check the store for missed redactions; relying on the control plane's list of them");
+                Box::pin(self.catch_up_with_view()).await;
                 Instant::now()
             }
         }

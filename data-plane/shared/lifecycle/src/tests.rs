@@ -54,7 +54,11 @@ struct Process {
 
 impl Process {
     fn start(store: &Store, file: Option<PathBuf>) -> Self {
-        let local = LocalHolders::new(store, ViewHandle::default(), file);
+        Self::start_with_view(store, ViewHandle::default(), file)
+    }
+
+    fn start_with_view(store: &Store, view: ViewHandle, file: Option<PathBuf>) -> Self {
+        let local = LocalHolders::new(store, view, file);
         let names = Names(Arc::new(Mutex::new(vec!["GET /ada", "GET /bob", "GET /"])));
         local.register(&inventory::RULER, names.clone());
         Self {
@@ -188,6 +192,44 @@ async fn a_strict_gate_holds_back_requests_until_the_store_responds() {
     tokio::select! {
         () = process.local.clone().operate_send_gate() => unreachable!(),
         () = Box::pin(outage_and_recovery) => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_store_the_view_tells_a_process_of_a_missed_redaction() {
+    let objects = Arc::new(ThrottledStore::new(
+        InMemory::new(),
+        ThrottleConfig::default(),
+    ));
+    let throttle = Arc::clone(&objects);
+    let store = Store::from_client(objects, "".into(), 0, Metrics::default());
+    let view = ViewHandle::default();
+    let finish_redaction = |seconds: u64| {
+        let redacted_at = UnixNano::from_secs(seconds);
+        view.publish(View {
+            redacted_at,
+            redacted_tenants: [(shop(), redacted_at)].into_iter().collect(),
+            ..View::default()
+        });
+    };
+    let process = Process::start_with_view(&store, view.clone(), None);
+    finish_redaction(1);
+    process.local.catch_up().await.unwrap();
+    throttle.config_mut(|it| it.wait_list_per_call = DAY);
+    let gate = process.local.send_gate();
+
+    let outage = async {
+        gate.wait().await;
+        assert_eq!(process.names.0.lock().len(), 3);
+
+        finish_redaction(2);
+        tokio::time::advance(Duration::from_secs(30)).await;
+        gate.wait().await;
+        assert_eq!(process.names.0.lock().len(), 0);
+    };
+    tokio::select! {
+        () = process.local.clone().operate_send_gate() => unreachable!(),
+        () = Box::pin(outage) => {}
     }
 }
 
