@@ -67,6 +67,8 @@ pub struct Settings {
     /// The minimum number of partitions for a topic that Takt creates. Takt also adds partitions when the cluster needs
     /// more. If `None`, Takt neither creates nor extends topics.
     pub create_partitions: Option<u32>,
+    /// Whether a managed service replicates the records in its own way, so that the reported replicas mean nothing.
+    pub is_replicated_by_service: bool,
 }
 
 /// Settings for connecting to the brokers.

@@ -38,6 +38,7 @@ pub(crate) fn settings(broker: &str) -> Settings {
         compression: "zstd".to_owned(),
         tempo_records: false,
         create_partitions: None,
+        is_replicated_by_service: false,
     }
 }
 

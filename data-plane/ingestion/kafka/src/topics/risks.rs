@@ -24,6 +24,8 @@ struct Replication {
     /// The lowest number of replicas among the topic's partitions.
     replicas: usize,
     brokers: usize,
+    /// Whether a managed service replicates the records, whatever these numbers are.
+    is_by_service: bool,
 }
 
 impl Kafka {
@@ -78,6 +80,7 @@ impl Kafka {
     }
 
     async fn replication(&self, name: String) -> Result<Replication, Error> {
+        let is_by_service = self.0.settings.is_replicated_by_service;
         self.with_metadata_client(move |client| {
             let metadata = client.fetch_metadata(Some(&name), REQUEST_TIMEOUT)?;
             let partitions = metadata.topics().iter().flat_map(|it| it.partitions());
@@ -86,7 +89,11 @@ impl Kafka {
                 RDKafkaErrorCode::UnknownTopicOrPartition,
             ))?;
             let brokers = metadata.brokers().len();
-            Ok(Replication { replicas, brokers })
+            Ok(Replication {
+                replicas,
+                brokers,
+                is_by_service,
+            })
         })
         .await
     }
@@ -129,7 +136,11 @@ fn is_below(config: &TopicConfig, name: &str, min: usize) -> bool {
 /// Describes each setting with which Kafka can lose acknowledged spans, with its remedy. Skips the settings that the
 /// broker does not report.
 fn describe_risks(config: &TopicConfig, replication: Replication) -> Vec<String> {
-    let Replication { replicas, brokers } = replication;
+    let Replication {
+        replicas,
+        brokers,
+        is_by_service,
+    } = replication;
     let text = |name: &str| config.get(name).map_or("", String::as_str);
     let rules = [
         (
@@ -139,7 +150,7 @@ fn describe_risks(config: &TopicConfig, replication: Replication) -> Vec<String>
         ),
         (
             "min.insync.replicas",
-            replicas > 1 && is_below(config, "min.insync.replicas", 2),
+            !is_by_service && replicas > 1 && is_below(config, "min.insync.replicas", 2),
             "Kafka can acknowledge spans that only one broker has; set it to 2, with a replication factor of 3",
         ),
         (
@@ -152,8 +163,8 @@ fn describe_risks(config: &TopicConfig, replication: Replication) -> Vec<String>
     let mut risks: Vec<String> = risky
         .map(|(name, _, effect)| format!("`{name}={}`, so {effect}", text(name)))
         .collect();
-    if replicas == 1 && brokers > 1 {
-        risks.push("partitions with only one replica, so the loss of one broker loses acknowledged spans; add replicas with `kafka-reassign-partitions`, and set `min.insync.replicas=2`".to_owned());
+    if !is_by_service && replicas == 1 && brokers > 1 {
+        risks.push("partitions with only one replica, so the loss of one broker loses acknowledged spans; add replicas with `kafka-reassign-partitions`, and set `min.insync.replicas=2`, or set `ingest.kafka.replicated_by_service` if a managed service replicates them in its own way".to_owned());
     }
     risks
 }
@@ -168,7 +179,7 @@ fn describe_warnings(
     if config.is_empty() {
         warnings.push("settings that Takt cannot read; grant `DescribeConfigs` on the topic, or check its `cleanup.policy` and `min.insync.replicas` yourself".to_owned());
     }
-    if replication.replicas == 1 && replication.brokers == 1 {
+    if !replication.is_by_service && replication.replicas == 1 && replication.brokers == 1 {
         warnings.push("only one broker, so the loss of its disk loses acknowledged spans; use three brokers in production".to_owned());
     }
     if is_below(config, "max.message.bytes", max_record_bytes) {
@@ -196,10 +207,12 @@ mod tests {
     const THREE: Replication = Replication {
         replicas: 3,
         brokers: 3,
+        is_by_service: false,
     };
     const ONE: Replication = Replication {
         replicas: 1,
         brokers: 1,
+        is_by_service: false,
     };
 
     fn config(name: &str, value: &str) -> TopicConfig {
@@ -238,6 +251,20 @@ mod tests {
         assert!(describe_risks(&config("unclean.leader.election.enable", "true"), ONE).is_empty());
         let warnings = describe_warnings(&config("cleanup.policy", "delete"), ONE, 0);
         assert_eq!(warnings.len(), 1, "{warnings:?}");
+    }
+
+    #[test]
+    fn a_service_with_its_own_replication_has_only_the_other_risks() {
+        let managed = Replication {
+            replicas: 1,
+            brokers: 3,
+            is_by_service: true,
+        };
+        assert!(describe_risks(&config("min.insync.replicas", "1"), managed).is_empty());
+        assert_eq!(
+            describe_risks(&config("cleanup.policy", "compact"), managed).len(),
+            1
+        );
     }
 
     #[tokio::test]
