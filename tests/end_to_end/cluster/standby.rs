@@ -4,8 +4,8 @@ use anyhow::ensure;
 use takt_testkit::{Bucket, Cluster, Server, TIMEOUT, eventually, plain_http_client, settle};
 
 use super::{
-    Fixture, LONG_JOURNAL_WAIT, NO_COMPACTION, SHORT_INTERVAL, complete_count, count,
-    partial_count, send, wait_for_three_voters,
+    FREQUENT_JOBS, Fixture, LONG_JOURNAL_WAIT, NO_COMPACTION, SHORT_INTERVAL, complete_count,
+    count, jobs, partial_count, send, wait_for_three_voters,
 };
 use crate::maintenance::TENANT;
 use crate::sampling::traffic::{TestTrace, kept_spans, send_traces, test_traces};
@@ -40,6 +40,28 @@ async fn standbys_serve_the_journals_of_killed_processes_without_a_control_plane
     let spans = spans + send(&[&a, &b], &corpus, 3..6).await;
     b.kill().unwrap();
     assert_eq!(complete_count(&a, "").await, spans);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_was_a_standby_before_a_redaction_serves_no_deleted_spans() {
+    let mut fixture = Fixture::new(FREQUENT_JOBS).await;
+    fixture.config = fixture.config.replace("query: {", LONG_JOURNAL_WAIT);
+    let corpus = shop_requests(6);
+    let [a, mut b, mut c] = fixture.start(["a", "b", "c"]).await;
+    wait_for_three_voters(&a).await;
+    let spans = send(&[&a, &b, &c], &corpus, 0..3).await;
+    kill_without_takeover(&fixture, &mut c, "c");
+    assert_eq!(complete_count(&a, "").await, spans);
+
+    fixture.bucket.hold_writes(None);
+    settle(&[&a, &b]).await.unwrap();
+    jobs::redact(&a, "{ true }").await;
+    assert_eq!(complete_count(&a, "").await, 0);
+
+    // A standby now replays a journal that had the deleted spans.
+    let later = send(&[&a, &b], &corpus, 3..6).await;
+    kill_without_takeover(&fixture, &mut b, "b");
+    assert_eq!(complete_count(&a, "").await, later);
 }
 
 #[tokio::test(flavor = "multi_thread")]
