@@ -5,7 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use takt_trace::truncation::{MAX_REPORTED_KEY_BYTES, MAX_TRUNCATED_KEYS, TRUNCATED_ATTRIBUTES};
+use takt_trace::truncation::{
+    MAX_REPORTED_KEY_BYTES, MAX_TRUNCATED_KEYS, TRUNCATED_ATTRIBUTES, reaches_limit,
+};
 use takt_trace::walk::{AnyValue, array_items, parse_key_value, repeated_field};
 
 /// Replaces the last word of a truncated value, and tells later redactions that it is gone.
@@ -13,8 +15,6 @@ pub(crate) const MASKED_END: &[u8] = b"[end masked]";
 
 /// Maximum length of the masked word. No e-mail address is longer.
 const MAX_WORD_BYTES: usize = 256;
-/// Truncation at a character boundary can leave a text this much shorter than the limit.
-const MAX_BYTES_BELOW_LIMIT: usize = 3;
 
 /// The truncated strings of one encoded request, identified by their addresses in memory.
 #[derive(Default)]
@@ -79,7 +79,7 @@ impl TruncatedValues {
         for (_, text) in strings {
             let is_truncated = match is_marked {
                 true => text.ends_with(MASKED_END),
-                false => text.len() + MAX_BYTES_BELOW_LIMIT >= limit,
+                false => reaches_limit(text, limit),
             };
             if is_truncated {
                 self.0.insert(text.as_ptr().addr());
@@ -97,7 +97,7 @@ fn as_string(encoded: &[u8]) -> Option<&[u8]> {
 
 /// The list has only the start of a long key.
 fn is_listed_as(key: &[u8], listed: &[u8]) -> bool {
-    let can_be_start = listed.len() + MAX_BYTES_BELOW_LIMIT >= MAX_REPORTED_KEY_BYTES;
+    let can_be_start = reaches_limit(listed, MAX_REPORTED_KEY_BYTES);
     key == listed || (can_be_start && key.starts_with(listed))
 }
 

@@ -14,6 +14,12 @@ pub(crate) const SPAN_TYPE_KEY: &str = "span:type";
 /// Maximum length of a key in [`TRUNCATED_ATTRIBUTES`], in a warning or in a metric label.
 pub const MAX_REPORTED_KEY_BYTES: usize = 128;
 
+/// Whether `text` can be the result of a truncation to `max_bytes` at a character boundary.
+#[must_use]
+pub fn reaches_limit(text: impl AsRef<[u8]>, max_bytes: usize) -> bool {
+    text.as_ref().len() + char::MAX.len_utf8() > max_bytes
+}
+
 /// Describes where an OTLP message has its attributes, and which of its nested messages have more.
 struct AttributeLayout {
     attributes: Option<u32>,

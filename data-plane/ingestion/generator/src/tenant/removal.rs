@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use takt_lifecycle::{Erasure, ValueSubject};
 use takt_model::UnixNano;
+use takt_trace::truncation::reaches_limit;
 
 use super::TenantGenerator;
 use super::plan::CompiledGeneratorOverrides;
@@ -76,7 +77,7 @@ impl CompiledGeneratorOverrides {
             return false;
         }
         // Truncation can have split the erased value, which a rule then no longer matches.
-        if value.len() + char::MAX.len_utf8() > labels::MAX_VALUE_BYTES {
+        if reaches_limit(value, labels::MAX_VALUE_BYTES) {
             return true;
         }
         let subjects = match processor {

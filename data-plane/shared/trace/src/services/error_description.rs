@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::messages::MAX_PATTERN_BYTES;
-use super::names::reaches_limit;
+use crate::truncation::reaches_limit;
 
 const FRAME_SEPARATOR: &str = "\t";
 /// Number of lines of a description that identify its group.

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use crate::truncation::reaches_limit;
+
 /// The text that [`replace_ids`] puts in place of an ID.
 pub const ID_PLACEHOLDER: &str = "{id}";
 /// A regular expression that matches [`ID_PLACEHOLDER`] and every ID that it can replace.
@@ -40,11 +42,6 @@ pub(super) fn truncate_name(text: &str) -> &str {
 #[must_use]
 pub fn may_be_truncated_name(name: &str) -> bool {
     reaches_limit(name, MAX_NAME_BYTES)
-}
-
-/// Whether `text` can be the result of a truncation to `max_bytes` at a character boundary.
-pub(super) fn reaches_limit(text: &str, max_bytes: usize) -> bool {
-    text.len() + char::MAX.len_utf8() > max_bytes
 }
 
 /// Whether a name contains a UUID or a long hexadecimal number.
