@@ -132,6 +132,7 @@ impl QueryRecorder {
             outcome: ReadOutcome::Running,
             message: String::new(),
             count: 1,
+            generations: BTreeMap::new(),
         };
         self.mask_and_truncate(&mut entry);
 
@@ -309,6 +310,20 @@ impl QueryRecorder {
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.key()));
         entries.truncate(filter.limit.saturating_add(1));
         entries.into_iter().map(Arc::unwrap_or_clone).collect()
+    }
+
+    /// Returns all entries that are not stored yet, including the current summaries.
+    #[must_use]
+    pub fn all_unflushed(&self) -> Vec<Arc<QueryLogEntry>> {
+        self.0.state.lock().pending.all().cloned().collect()
+    }
+
+    /// Adds the entries that an earlier run of this process has not stored.
+    pub fn restore(&self, entries: Vec<QueryLogEntry>) {
+        let mut state = self.0.state.lock();
+        for entry in entries {
+            state.pending.push(Arc::new(entry));
+        }
     }
 
     /// Ends the current summaries of rule evaluations, so that the next batches contain them.
