@@ -82,6 +82,8 @@ fix: $(PYTHON) $(NODE) $(MODULES) ## Format the code and update the generated fi
 	$(call in_sdks,go python typescript,generate)
 	cd web-admin && npx biome check --write
 	UPDATE_EXPECT=1 cargo test --workspace --locked --bin takt config::tests
+	UPDATE_EXPECT=1 cargo test --workspace --locked --lib tests::vocabulary
+	UPDATE_EXPECT=1 cargo test --workspace --locked --tests -- generated_openapi_document generated_list_of_routes
 	cargo fmt --all
 	$(TOOLS)/python/bin/typos --write-changes
 

@@ -9,8 +9,8 @@ use anyhow::{Context as _, Result, bail};
 use clap::{Parser, Subcommand, ValueEnum};
 use prost::Message as _;
 use serde_json::Value;
+use takt_control_wire::takt::admin::v1::{Policy, PolicySet};
 use takt_dialects::Translation;
-use takt_wire::takt::admin::v1::{Policy, PolicySet};
 
 use crate::input::encoding::read_file_or_stdin;
 use crate::query::client::QueryClient;

@@ -55,6 +55,7 @@ const LAYERS: &[(CrateLayer, &[&str])] = &[
             "takt-domain",
             "takt-trace",
             "takt-attribute-rules",
+            "takt-endpoints",
             "takt-traceql",
             "takt-engine",
             "takt-trace-view",

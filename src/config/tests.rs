@@ -95,7 +95,7 @@ fn the_request_size_defaults_to_the_decompressed_size() {
     let lowered = "receivers: { otlp: { max_decompressed_bytes: 32MiB } }";
     for (text, size) in [("", ByteSize::mib(64)), (lowered, ByteSize::mib(32))] {
         let receivers = read(text).unwrap().settings.receivers;
-        assert_eq!(receivers.max_request_bytes, size);
+        assert_eq!(receivers.settings.max_request_bytes, size.as_usize());
     }
 }
 
@@ -114,7 +114,7 @@ fn the_processes_of_a_cluster_need_no_line_of_their_own() {
     assert!(settings.cluster.is_some());
     assert_eq!(settings.control.node.as_deref(), Some("takt-7"));
     assert_ne!(settings.control.log.node.0, 1);
-    assert_eq!(settings.ingest.max_block_age.as_secs(), 300);
+    assert_eq!(settings.lanes.kept.builder.max_block_age.as_secs(), 300);
 }
 
 #[test]
@@ -618,7 +618,7 @@ fn the_file_of_the_guide_to_kafka_serves_every_role() {
         "sampler, querier",
     ] {
         let settings = read(&format!("{file}\ntarget: {target}")).unwrap().settings;
-        assert!(settings.ingest.kafka.is_some());
+        assert!(settings.kafka.is_some());
     }
 }
 

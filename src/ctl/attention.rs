@@ -1,7 +1,7 @@
 //! Prints the problems that need an operator's attention in full, because a table would truncate the advice.
 
 use prost_reflect::Value;
-use takt_wire::takt::admin::v1::Need;
+use takt_control_wire::takt::admin::v1::Need;
 
 use super::text::format_time;
 use crate::terminal::escape_for_terminal;

@@ -6,10 +6,10 @@ mod scope;
 use anyhow::Result;
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
 use takt_model::ByteSize;
 use takt_model::attribute_rules::{AttributeAction, AttributeRule, SensitiveValue};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
 
 use scope::{ListedRule, RuleEdit, RuleScope};
 

@@ -6,10 +6,10 @@
 use anyhow::Result;
 use prost::Message;
 use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
+use takt_control_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
 use takt_domain::ledger::EffectiveDate;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
-use takt_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
 use tonic::Code;
 
 use super::call::AdminClient;

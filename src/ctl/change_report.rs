@@ -4,7 +4,7 @@ use std::fmt;
 
 use anyhow::Result;
 use serde::Serialize;
-use takt_wire::takt::admin::v1::{Change, Outcome};
+use takt_control_wire::takt::admin::v1::{Change, Outcome};
 
 use crate::terminal::escape_for_terminal;
 

@@ -11,10 +11,10 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
-use takt_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
-use takt_wire::takt::control::log::v1::InvoiceStanding;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
+use takt_control_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
+use takt_control_wire::takt::control::log::v1::InvoiceStanding;
 use tonic::Code;
 use tonic_types::StatusExt as _;
 

@@ -245,7 +245,7 @@ mod tests {
 
     /// Converts the YAML `text` to the API request `name`. Returns the request as JSON, or the error message.
     fn request(name: &str, text: &str) -> Result<Value, String> {
-        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let descriptor = pool.get_message_by_name(&format!("takt.admin.v1.{name}Request"));
         let descriptor = descriptor.unwrap();
         let converted = convert_message(&descriptor, &yaml::parse(text).unwrap());

@@ -6,10 +6,10 @@ mod export;
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
-use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
-use takt_wire::takt::control::log::v1::InvoiceStanding;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::billing_service_client::BillingServiceClient;
+use takt_control_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
+use takt_control_wire::takt::control::log::v1::InvoiceStanding;
 use tonic::Code;
 
 use super::call::AdminClient;

@@ -3,8 +3,8 @@
 use anyhow::{Result, anyhow, bail, ensure};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value as Reflected};
 use serde_json::{Map, Value};
+use takt_control_wire::billing_units::{BillingUnit, unit_of};
 use takt_domain::ledger::{Currency, MAX_AMOUNT};
-use takt_wire::billing_units::{BillingUnit, unit_of};
 
 use super::show::message_to_json;
 use super::text::{self, LeafField};
@@ -169,14 +169,14 @@ mod tests {
     use super::*;
 
     fn request(name: &str) -> MessageDescriptor {
-        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let found = pool.get_message_by_name(&format!("takt.admin.v1.{name}"));
         found.unwrap()
     }
 
     #[test]
     fn every_signed_number_of_the_billing_api_is_marked_as_money() {
-        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let messages = pool.all_messages().filter(|message| {
             let file = message.parent_file();
             let ends = ["/ledger.proto", "/costs.proto"];

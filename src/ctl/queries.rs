@@ -1,7 +1,7 @@
 //! Logged and running queries as a table, with one row for each query.
 
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
-use takt_wire::takt::admin::v1::{QueryOutcome, QueryRecord};
+use takt_control_wire::takt::admin::v1::{QueryOutcome, QueryRecord};
 
 use super::table::format_table;
 use super::text::format_time;

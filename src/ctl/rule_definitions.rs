@@ -5,12 +5,12 @@ use anyhow::{Result, anyhow, bail};
 use prost_reflect::FieldDescriptor;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
+use takt_control_wire::takt::admin::v1::OverrideSource;
+use takt_control_wire::takt::admin::v1::scope::Scope;
 use takt_domain::rules::RuleType;
 use takt_model::ByteSize;
 use takt_model::attribute_rules::{AttributeRule, AttributeRules};
 use takt_model::rules::RuleGroup;
-use takt_wire::takt::admin::v1::OverrideSource;
-use takt_wire::takt::admin::v1::scope::Scope;
 
 use super::rules::file::validate_queries;
 use super::warnings;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use clap::Subcommand;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::rule_group_service_client::RuleGroupServiceClient;
+use takt_control_wire::takt::admin::v1::scope::Scope;
 use takt_model::RuleGroups;
 use takt_model::rules::RuleGroup;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::rule_group_service_client::RuleGroupServiceClient;
-use takt_wire::takt::admin::v1::scope::Scope;
 use tonic::transport::Channel;
 
 use super::call::{AdminClient, reason_code};

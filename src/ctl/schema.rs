@@ -49,7 +49,7 @@ impl AdminSchema {
     /// # Errors
     /// Fails if the embedded descriptors cannot be decoded.
     pub(super) fn built_in() -> Result<Self> {
-        let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS)
+        let pool = DescriptorPool::decode(takt_control_wire::DESCRIPTORS)
             .context("cannot decode the built-in API schema")?;
         let comments = collect_comments(&pool);
         let mut nouns: Vec<ServiceCommand> = pool

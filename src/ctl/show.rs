@@ -10,8 +10,8 @@ use prost_reflect::{
     SerializeOptions, Value,
 };
 use serde::{Serialize, Serializer};
+use takt_control_wire::takt::admin::v1::Outcome;
 use takt_domain::ledger::Currency;
-use takt_wire::takt::admin::v1::Outcome;
 use uuid::Uuid;
 
 use super::schema::OUTCOME;

@@ -445,7 +445,7 @@ fn every_method_is_a_command_with_flags_of_its_own() {
     <crate::Cli as clap::CommandFactory>::command().debug_assert();
     let schema = AdminSchema::built_in().unwrap();
     let verbs: usize = schema.nouns.iter().map(|noun| noun.verbs.len()).sum();
-    let methods = takt_wire::methods::AdminMethod::ALL.iter();
+    let methods = takt_control_wire::methods::AdminMethod::ALL.iter();
     let admin = methods.filter(|method| method.path().starts_with("/takt.admin.v1."));
     assert_eq!(verbs, admin.count());
 }

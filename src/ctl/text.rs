@@ -330,7 +330,7 @@ mod tests {
 
     #[test]
     fn a_share_is_in_percent_and_a_bare_number_is_told_so() {
-        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let rule = pool.get_message_by_name("takt.control.log.v1.AnomalyRule");
         let spelled = |share: Value| {
             let mut said = serde_json::json!({ "max_share": share });

@@ -1,7 +1,7 @@
 //! The tenants' recent traffic, cost and budgets as a table, with one row for each tenant.
 
 use prost_reflect::Value;
-use takt_wire::takt::admin::v1::{Cost, Rejection, TenantTraffic};
+use takt_control_wire::takt::admin::v1::{Cost, Rejection, TenantTraffic};
 
 use super::money::format_estimate;
 use super::table::format_table;
@@ -71,7 +71,7 @@ fn format_rejection(rejection: &Rejection) -> String {
 
 #[cfg(test)]
 mod tests {
-    use takt_wire::takt::admin::v1::Budget;
+    use takt_control_wire::takt::admin::v1::Budget;
 
     use super::*;
 

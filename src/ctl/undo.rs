@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use anyhow::{Context as _, Result, bail};
 use clap::{ArgMatches, FromArgMatches as _};
 use prost_reflect::DynamicMessage;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1 as wire;
 
 use super::call::AdminClient;
 use super::schema::AdminSchema;

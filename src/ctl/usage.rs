@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost_reflect::Value;
-use takt_wire::takt::admin::v1::Usage;
+use takt_control_wire::takt::admin::v1::Usage;
 
 use super::table::format_table;
 

@@ -1,10 +1,10 @@
 //! A tenant's volume and its remedies as text.
 
 use prost_reflect::{DynamicMessage, ReflectMessage as _};
-use takt_model::attribute_rules::AttributeRule;
-use takt_wire::takt::admin::v1::{
+use takt_control_wire::takt::admin::v1::{
     GetVolumeResponse, ListRemediesResponse, Remedy, SamplingRemedyAction, VolumeRow,
 };
+use takt_model::attribute_rules::AttributeRule;
 
 use super::money::format_estimate;
 use super::table::format_table;

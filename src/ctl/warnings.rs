@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn a_short_duration_without_a_unit_gets_a_warning() {
-        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let rule = pool.get_message_by_name("takt.control.log.v1.PolicyRule");
         let rule = rule.unwrap();
         let warnings =
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn choosing_an_attribute_for_cost_attribution_says_that_invoices_keep_its_values() {
-        let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let change = pool.get_message_by_name("takt.admin.v1.ChangeOverridesRequest");
         let change = change.unwrap();
         let warnings = |dimensions: &str| {

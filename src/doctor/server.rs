@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use chrono::DateTime;
-use takt_wire::takt::admin::v1::attention_service_client::AttentionServiceClient;
-use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
-use takt_wire::takt::admin::v1::node_service_client::NodeServiceClient;
-use takt_wire::takt::admin::v1::oidc_issuer_service_client::OidcIssuerServiceClient;
-use takt_wire::takt::admin::v1::{
+use takt_control_wire::takt::admin::v1::attention_service_client::AttentionServiceClient;
+use takt_control_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
+use takt_control_wire::takt::admin::v1::node_service_client::NodeServiceClient;
+use takt_control_wire::takt::admin::v1::oidc_issuer_service_client::OidcIssuerServiceClient;
+use takt_control_wire::takt::admin::v1::{
     Cluster, GetAttentionRequest, GetClusterRequest, GetOidcIssuerRequest, ListNodesRequest, Need,
     Node, NodeState,
 };
@@ -218,7 +218,7 @@ fn request_error_to_check(status: &Status) -> CheckResult {
 
 #[cfg(test)]
 mod tests {
-    use takt_wire::takt::admin::v1::ClusterMember;
+    use takt_control_wire::takt::admin::v1::ClusterMember;
 
     use super::super::CheckStatus;
     use super::*;

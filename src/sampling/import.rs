@@ -2,8 +2,8 @@
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;
+use takt_control_wire::takt::control::log::v1::PolicySpec;
 use takt_dialects::Translation;
-use takt_wire::takt::control::log::v1::PolicySpec;
 
 use crate::input::scalar;
 use crate::input::yaml::{self, YamlNode, YamlValue};

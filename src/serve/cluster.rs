@@ -9,6 +9,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use object_store::ObjectStore;
 use object_store::path::Path;
+use takt_control_wire::takt::admin::v1::Resource;
+use takt_control_wire::takt::control::v1::NodeRole;
 use takt_follower::{FollowerHandle, View, ViewHandle};
 use takt_journal::bucket::{BucketJournals, LISTING_TTL};
 use takt_journal::{JournalEngine as _, LocalJournals, Topic};
@@ -20,8 +22,6 @@ use takt_placement::Placement;
 use takt_placement::bucket::{self, BucketCluster, Spool};
 use takt_reconcile::generation::{ControlPlaneBucket, ControlPlaneGeneration};
 use takt_reconcile::voters;
-use takt_wire::takt::admin::v1::Resource;
-use takt_wire::takt::control::v1::NodeRole;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::edge::ClusterReadiness;

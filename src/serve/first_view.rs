@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
+use takt_control_wire::takt::admin::v1::Resource;
+use takt_control_wire::takt::admin::v1::row::Row;
+use takt_control_wire::takt::control::v1::{NodeRow, node_row};
 use takt_follower::{FirstViewGate, FollowerHandle};
 use takt_kit::Problem;
-use takt_wire::takt::admin::v1::Resource;
-use takt_wire::takt::admin::v1::row::Row;
-use takt_wire::takt::control::v1::{NodeRow, node_row};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{ServerBuilder, wiring};
@@ -95,7 +95,7 @@ fn not_joined_problem(node: &str) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use takt_wire::takt::admin::v1 as admin;
+    use takt_control_wire::takt::admin::v1 as admin;
 
     use super::*;
 

@@ -8,14 +8,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use futures::TryStreamExt as _;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
-use serde_json::json;
+use takt_endpoints::responses::{Loss, Losses};
+use takt_endpoints::table;
 use takt_follower::ViewHandle;
+use takt_gateway::EndpointRouter as _;
 use takt_journal::bucket::{JournalName, PartitionRole};
 use takt_journal::{OpenError, ReadError};
 use takt_kit::{Problem, Problems, Tasks};
@@ -298,13 +299,14 @@ fn stopped_spool_problem(marker: &Path) -> Problem {
 
 /// Returns the route that lists and dismisses the losses in `reports`.
 pub(super) fn router(reports: DataLossReports) -> Router {
-    let losses =
-        get(async |State(reports): State<DataLossReports>| losses_response(reports.list().await))
-            .delete(async |State(reports): State<DataLossReports>| {
-                losses_response(reports.dismiss().await)
-            });
+    let losses = async |State(reports): State<DataLossReports>, method: Method| {
+        losses_response(match method {
+            Method::DELETE => reports.dismiss().await,
+            _ => reports.list().await,
+        })
+    };
     Router::new()
-        .route("/partition/losses", losses)
+        .endpoint(&table::LOSSES, losses)
         .with_state(reports)
 }
 
@@ -312,15 +314,23 @@ fn losses_response(losses: Result<Vec<SpanLoss>, OpenError>) -> Response {
     let show = |loss: &SpanLoss| {
         let detected = format_time(loss.detected);
         let topic = match loss.log.partition_role() {
-            None => return json!({ "node": loss.log.node, "detected": detected }),
+            None => {
+                let node = loss.log.node.clone();
+                return Loss::Disk { detected, node };
+            }
             Some(PartitionRole::Sample) => "arrivals",
             Some(_) => "spans",
         };
-        json!({ "topic": topic, "partition": loss.log.slot, "detected": detected })
+        Loss::Kafka {
+            detected,
+            partition: loss.log.slot,
+            topic: topic.to_owned(),
+        }
     };
     match losses {
         Ok(losses) => {
-            Json(json!({ "losses": Vec::from_iter(losses.iter().map(show)) })).into_response()
+            let losses = losses.iter().map(show).collect();
+            Json(Losses { losses }).into_response()
         }
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
     }

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use axum::Router;
+use takt_control_wire::takt::admin::v1::ring_service_client::RingServiceClient;
+use takt_control_wire::takt::admin::v1::{Change, Resource, RingPurpose, UpdateRingRequest};
 use takt_follower::{FirstViewGate, FollowerHandle, View};
 use takt_journal::bucket::BucketJournals;
 use takt_journal::{LogId, Offset, Topic};
@@ -14,8 +16,6 @@ use takt_meter::Meter;
 use takt_peers::{JournalTracker, KafkaPartitionTracker, LossRegistry};
 use takt_placement::Placement;
 use takt_placement::kafka::{self as placement, KafkaCluster};
-use takt_wire::takt::admin::v1::ring_service_client::RingServiceClient;
-use takt_wire::takt::admin::v1::{Change, Resource, RingPurpose, UpdateRingRequest};
 use tokio::time::sleep;
 use uuid::Uuid;
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use takt_analysis::{KeyChanges, RulePreviewRequest, preview_rules};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::ReadCaller;
 use takt_model::TenantId;
 use takt_query::request::RequestWindow;
 use takt_query::{Executor, InvalidRequest, QueryError, ReadRequest, RequestContext};
 use takt_sampling_ops::run_admin_query;
 use takt_server::RulePreviewer;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::ControlPlaneHandles;

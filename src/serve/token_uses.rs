@@ -1,10 +1,10 @@
 //! Reports the tokens that the gateway authenticates to the control plane.
 
+use takt_control_wire::takt::control::v1::ReportTokenUseRequest;
+use takt_control_wire::takt::control::v1::token_use_service_client::TokenUseServiceClient;
 use takt_follower::{ControlChannel, ReplicaSelector};
 use takt_kit::Tasks;
 use takt_kit::token_use::{TokenUseRecorder, TokenUseReport};
-use takt_wire::takt::control::v1::ReportTokenUseRequest;
-use takt_wire::takt::control::v1::token_use_service_client::TokenUseServiceClient;
 
 use super::ControlPlaneTransport;
 

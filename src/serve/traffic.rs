@@ -7,13 +7,13 @@ use std::time::Duration;
 use axum::routing::post;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_distributor::{AcceptedTraffic, Distributor};
 use takt_follower::Role;
 use takt_kit::Clock;
 use takt_model::TenantId;
 use takt_recent::RejectionCounts;
 use takt_server::{RecentTraffic, TrafficReader};
-use takt_wire::takt::admin::v1 as wire;
 
 use super::peer_http::OtherProcesses;
 use super::{ControlPlaneHandles, SpanStorage};

@@ -11,6 +11,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::HeaderMap;
 use serde::de::DeserializeOwned;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1::PolicySpec;
 use takt_distributor::Distributor;
 use takt_follower::Role;
 use takt_gateway::Gateway;
@@ -25,8 +27,6 @@ use takt_server::{AttributeRates, CurrentVolume, MeasuredNames, VolumeQuery, Vol
 use takt_volume::{
     Profile, ProfileStore, StoredProfiles, TRUNCATED_BYTES, VolumeAnalysis, VolumeRecorder,
 };
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1::PolicySpec;
 use tonic::Status;
 
 use super::peer_http::{OtherProcesses, Responses};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use takt_control_wire::takt::control::v1::{Heartbeat, NodeRole};
 use takt_journal::bucket;
 use takt_log::Dialer;
 use takt_model::UnixNano;
-use takt_wire::takt::control::v1::{Heartbeat, NodeRole};
 use tonic::transport::Channel;
 
 use super::cors;

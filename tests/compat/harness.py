@@ -62,7 +62,7 @@ class Api:
 
     def __init__(self, release: str | None) -> None:
         """Without a release, the API is today's."""
-        file_name = f"api/proto/released/{release}.binpb" if release else "api/wire/src/gen/descriptors.bin"
+        file_name = f"api/proto/released/{release}.binpb" if release else "api/control-wire/src/gen/descriptors.bin"
         descriptors = (ROOT / file_name).read_bytes()
         self.pool = descriptor_pool.DescriptorPool()
         self.methods: list[str] = []

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
+use takt_control_wire::takt::control::v1::Heartbeat;
 use takt_domain::{Command, CommandId, tenants};
 use takt_follower::{FollowerHandle, UnknownTenantPolicy};
 use takt_kit::{SystemClock, Tasks};
@@ -12,7 +13,6 @@ use takt_model::{Limits, Revision, TenantId};
 use takt_server::ControlServices;
 use takt_testkit::TIMEOUT;
 use takt_views::Views;
-use takt_wire::takt::control::v1::Heartbeat;
 use uuid::Uuid;
 
 #[tokio::test(flavor = "multi_thread")]

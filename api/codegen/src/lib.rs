@@ -10,11 +10,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
+use protox::prost_reflect::{DescriptorPool, DynamicMessage, Value};
 use tonic_prost_build::Builder;
 
 mod billing_units;
 mod levels;
 mod methods;
+mod permissions;
 mod sdk;
 mod sharing;
 
@@ -69,7 +71,7 @@ pub fn workspace_root() -> PathBuf {
 /// Returns the contents of all generated files, by their paths in the workspace.
 ///
 /// # Errors
-/// Fails if a proto file does not compile, or makes the data plane depend on billing.
+/// Fails if a proto file does not compile, lacks a permission, or makes the data plane depend on billing.
 pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let root = workspace.join("api/proto");
     let mut protos = Vec::new();
@@ -78,15 +80,16 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     protos.retain(|proto| !proto.ends_with("reasons.proto"));
     let compiler = compile(&protos, &[&root])?;
     let (files, pool) = (compiler.file_descriptor_set(), compiler.descriptor_pool());
+    permissions::check(&pool)?;
     let shared = sharing::shared_types(&pool)?;
-    let descriptors = encode_descriptors(&files, "");
+    let descriptors = encode_descriptors(&pool, "")?;
 
     let mut wire = generate_messages(&files, &shared, Part::Shared, builder())?;
     let stored = take_log_messages(&mut wire);
     wire.extend(generate_json(&descriptors)?);
     wire.extend([
         ("methods.rs".into(), methods::data_plane(&files)?.into()),
-        ("tempopb.bin".into(), encode_descriptors(&files, "tempopb")),
+        ("tempopb.bin".into(), encode_descriptors(&pool, "tempopb")?),
     ]);
 
     let mut control_wire = generate_messages(&files, &shared, Part::ControlOnly, builder())?;
@@ -208,17 +211,32 @@ fn generate_json(descriptors: &[u8]) -> Result<Files> {
     read_files(out.path())
 }
 
-/// Encodes the descriptors of the packages whose names start with `prefix`.
-fn encode_descriptors(files: &FileDescriptorSet, prefix: &str) -> Vec<u8> {
-    let mut files = files.clone();
-    files.file.retain(|file| file.package().starts_with(prefix));
-    // Keep the comments of Takt's own protos: `takt ctl` shows them as help, and gRPC reflection serves them.
-    for file in &mut files.file {
-        if !file.package().starts_with("takt.") {
-            file.source_code_info = None;
+/// Encodes the descriptors of the packages whose names start with `prefix`. It uses reflection, because the types of
+/// prost would lose Takt's options.
+fn encode_descriptors(pool: &DescriptorPool, prefix: &str) -> Result<Vec<u8>> {
+    let message_type = |name: &str| {
+        let found = pool.get_message_by_name(name);
+        found.with_context(|| format!("`{name}` is not defined"))
+    };
+    let file_type = message_type("google.protobuf.FileDescriptorProto")?;
+
+    let mut files = Vec::new();
+    for file in pool
+        .files()
+        .filter(|it| it.package_name().starts_with(prefix))
+    {
+        let bytes = file.encode_to_vec();
+        let mut message = DynamicMessage::decode(file_type.clone(), bytes.as_slice())?;
+        // Keep the comments of Takt's own protos: `takt ctl` shows them as help, and gRPC reflection serves them.
+        if !file.package_name().starts_with("takt.") {
+            message.clear_field_by_name("source_code_info");
         }
+        files.push(Value::Message(message));
     }
-    files.encode_to_vec()
+
+    let mut set = DynamicMessage::new(message_type("google.protobuf.FileDescriptorSet")?);
+    set.set_field_by_name("file", Value::List(files));
+    Ok(set.encode_to_vec())
 }
 
 fn compile(protos: &[PathBuf], roots: &[&Path]) -> Result<protox::Compiler> {

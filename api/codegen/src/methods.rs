@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use anyhow::Result;
 use prost_types::{FileDescriptorProto, FileDescriptorSet, MethodDescriptorProto};
 
-const CONTROL: [&str; 2] = ["takt.admin.v1", "takt.control.v1"];
+pub(crate) const CONTROL: [&str; 2] = ["takt.admin.v1", "takt.control.v1"];
 const DATA: [&str; 3] = ["jaeger.api_v2", "takt.query.v1", "tempopb"];
 /// Names of the fields that identify a mutation: a request with one of these fields changes the control plane's state.
 const CHANGE_FIELDS: [&str; 2] = ["change", "command_id"];

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use chrono::DateTime;
+use takt_control_stored::PolicyField;
 use takt_model::attribute_rules::RULES_FIELD;
 use takt_model::{TenantId, UnixNano};
-use takt_stored::PolicyField;
 
 use crate::jobs::{JobParams, NewJob};
 use crate::ledger::{Currency, chain};

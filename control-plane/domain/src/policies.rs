@@ -24,10 +24,10 @@ use std::sync::Arc;
 
 use derive_more::Display;
 use imbl::OrdSet;
+use takt_control_stored::PolicyField;
 use takt_model::{Revision, TenantId, UnixNano};
 use takt_policy::recommendation::Recommendation;
 use takt_policy::sampling::Fraction;
-use takt_stored::PolicyField;
 
 use crate::RejectionKind::{Conflict, Invalid, NotFound};
 use crate::describe::field_names;
@@ -45,10 +45,10 @@ pub use lint::{FindingKind, LintFinding, lint};
 pub use normalise::normalise_policy;
 pub use replace::DesiredPolicy;
 pub use rule::{Rule, rule_type_name};
+/// The editable fields of a policy, normalised by [`normalise_policy()`].
+pub use takt_control_stored::PolicySpec as Spec;
 pub use takt_policy::sampling::PolicyId;
 pub use takt_policy::size::{MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
-/// The editable fields of a policy, normalised by [`normalise_policy()`].
-pub use takt_stored::PolicySpec as Spec;
 
 const WHOLE: u32 = Fraction::ONE.billionths();
 

@@ -13,10 +13,10 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
 use redb::{Durability, ReadTransaction, ReadableTable as _};
+use takt_control_wire::takt::control::log::v1::{ArchivedBatches, Batch, Stretch};
 use takt_domain::cluster::ClusterId;
 use takt_kit::{Backoff, Tasks};
 use takt_model::{Revision, UnixNano};
-use takt_wire::takt::control::log::v1::{ArchivedBatches, Batch, Stretch};
 
 use crate::audit::{AuditTrailWriter, read_trail_metadata};
 use crate::codec;

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use prost::Message as _;
 use redb::{ReadTransaction, ReadableTable as _, Table, WriteTransaction};
+use takt_control_wire::takt::control::log::v1::AuditTrail;
 use takt_domain::EventBatch;
 use takt_model::{ByteSize, Revision, UnixNano};
-use takt_wire::takt::control::log::v1::AuditTrail;
 
 use crate::store::subjects::{SUBJECTS, unindex_batch};
 use crate::store::{AUDIT, VALUES, corruption_error, decode_batch, put_value};

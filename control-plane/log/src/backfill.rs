@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use prost::Message as _;
 use redb::{Durability, ReadableTable as _, WriteTransaction};
+use takt_control_wire::takt::control::log::v1::{Batch, Stretch};
+use takt_control_wire::takt::control::raft::v1::PastResponse;
 use takt_kit::Tasks;
 use takt_model::Revision;
-use takt_wire::takt::control::log::v1::{Batch, Stretch};
-use takt_wire::takt::control::raft::v1::PastResponse;
 
 use crate::audit::{AuditTrailWriter, read_trail_metadata, visible_trail_revisions};
 use crate::checkpoints;

@@ -14,10 +14,10 @@ use openraft::{LogId, Membership, StoredMembership};
 use prost::Message as _;
 use redb::{Durability, ReadTransaction, ReadableTable as _};
 use sha2::{Digest as _, Sha256};
+use takt_control_wire::takt::control::log::v1::backup_part::Part;
+use takt_control_wire::takt::control::log::v1::{self as stored, BackupPart};
 use takt_domain::{ApplyOutcome, State};
 use takt_model::{NodeId, Revision};
-use takt_wire::takt::control::log::v1::backup_part::Part;
-use takt_wire::takt::control::log::v1::{self as stored, BackupPart};
 use tokio::sync::mpsc;
 
 use crate::LEVEL;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use takt_control_wire::takt::control::raft::v1 as wire;
+use takt_control_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use takt_domain::cluster::ClusterId;
 use takt_model::{NodeId, Revision, Term};
-use takt_wire::takt::control::raft::v1 as wire;
-use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 

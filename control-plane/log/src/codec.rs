@@ -21,10 +21,10 @@ mod snapshot;
 mod state;
 mod tenants;
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::access::RealmTenants;
 use takt_domain::{CommandFingerprint, CommandId, Event, EventBatch, MalformedMessage};
 use takt_model::{IdError, Revision, UnixNano};
-use takt_wire::takt::control::log::v1 as stored;
 use uuid::Uuid;
 
 pub(crate) use digest::state_digest;

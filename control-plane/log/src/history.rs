@@ -3,9 +3,9 @@
 use std::io;
 
 use redb::{ReadableTable as _, WriteTransaction};
+use takt_control_wire::takt::control::log::v1::Stretch;
 use takt_domain::EventBatch;
 use takt_model::{Revision, UnixNano};
-use takt_wire::takt::control::log::v1::Stretch;
 
 use crate::audit::{self, AuditRetention, AuditTrailWriter};
 use crate::store::subjects::{SUBJECTS, unindex_batch};

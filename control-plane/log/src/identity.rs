@@ -6,8 +6,8 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use prost::Message as _;
 use redb::Durability;
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::cluster::ClusterId;
-use takt_wire::takt::control::log::v1 as stored;
 
 use crate::codec::Stored as _;
 use crate::store::{IDENTITY, LogStore, corruption_error, put_value};

@@ -11,11 +11,11 @@ use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
     ReflectMessage as _, Value,
 };
+use takt_control_wire::levels::LevelMark;
+use takt_control_wire::methods::AdminMethod;
 use takt_domain::cluster::{self, outdated_nodes};
 use takt_domain::nodes::NodeName;
 use takt_domain::{Event, State};
-use takt_wire::levels::LevelMark;
-use takt_wire::methods::AdminMethod;
 
 use crate::codec::event_to_stored;
 
@@ -34,7 +34,7 @@ struct Schema {
 
 impl Schema {
     fn load() -> Self {
-        let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS)
+        let pool = DescriptorPool::decode(takt_control_wire::DESCRIPTORS)
             .expect("the generated descriptors are valid");
         let event = pool.get_message_by_name("takt.control.log.v1.Event");
 

@@ -14,9 +14,9 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use prost::Message as _;
 use redb::Durability;
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::{ApplyOutcome, State};
 use takt_model::Revision;
-use takt_wire::takt::control::log::v1 as stored;
 use tokio::sync::{Notify, watch};
 
 use crate::checkpoints::{self, LogRetention};

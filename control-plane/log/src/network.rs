@@ -16,9 +16,9 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use sha2::{Digest as _, Sha256};
+use takt_control_wire::takt::control::raft::v1 as wire;
+use takt_control_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use takt_model::NodeId;
-use takt_wire::takt::control::raft::v1 as wire;
-use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use tonic::transport::Channel;
 
 use crate::calls::{ClusterPeerClient, MESSAGE_MAX, PeerCallError, call_with_timeout};

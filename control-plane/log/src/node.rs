@@ -9,11 +9,11 @@ use openraft::errors::{Fatal, RaftError};
 use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use prometheus_client::registry::Registry;
 use redb::Durability;
+use takt_control_wire::levels::{LevelMark, MARKS};
 use takt_domain::cluster::ClusterId;
 use takt_kit::{Clock, Problems, Tasks};
 use takt_model::attribute_rules::AttributeRule;
 use takt_model::{ByteSize, NodeId, Revision};
-use takt_wire::levels::{LevelMark, MARKS};
 use tokio::sync::{Notify, mpsc};
 
 use crate::archive;

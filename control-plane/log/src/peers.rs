@@ -6,11 +6,13 @@ use openraft::errors::{Fatal, RaftError};
 use openraft::raft::AppendError;
 use openraft::rt::WatchReceiver as _;
 use sha2::{Digest as _, Sha256};
+use takt_control_wire::takt::control::raft::v1 as wire;
+use takt_control_wire::takt::control::raft::v1::peer_service_server::{
+    PeerService, PeerServiceServer,
+};
 use takt_domain::cluster::ClusterId;
 use takt_kit::Tasks;
 use takt_model::{NodeId, Revision};
-use takt_wire::takt::control::raft::v1 as wire;
-use takt_wire::takt::control::raft::v1::peer_service_server::{PeerService, PeerServiceServer};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::backfill;

@@ -17,8 +17,8 @@ use redb::{
     Database, Durability, ReadTransaction, ReadableDatabase as _, ReadableTable as _,
     TableDefinition, WriteTransaction,
 };
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::EventBatch;
-use takt_wire::takt::control::log::v1 as stored;
 
 pub use disk::{Disk, DiskSimulator};
 #[cfg(test)]

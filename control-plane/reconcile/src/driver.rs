@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus_client::registry::Registry;
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::presence_service_client::PresenceServiceClient;
 use takt_domain::{CommandId, RECONCILER, State, licences};
 use takt_kit::{Clock, Tasks};
 use takt_log::{DialError, Leader, LogHandle, Proposal, ProposeError, ReadError};
 use takt_model::UnixNano;
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::presence_service_client::PresenceServiceClient;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use uuid::Uuid;

@@ -22,11 +22,11 @@ use std::time::Duration;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
 use serde::{Deserialize, Serialize};
+use takt_control_wire::takt::control::raft::v1::DescribeRequest;
+use takt_control_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use takt_kit::Tasks;
 use takt_log::{Dialer, Leader, LogHandle, RestoreError, Settings, StartMode};
 use takt_model::Revision;
-use takt_wire::takt::control::raft::v1::DescribeRequest;
-use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::manual_restore::{ManualRestore, ManualRestoreError};

@@ -1,9 +1,9 @@
 //! Validated heartbeats, and their conversion from and to protobuf.
 
+use takt_control_wire::takt::control::v1 as wire;
 use takt_domain::OwnershipEpoch;
 use takt_domain::nodes::{NameError, NodeInfo, NodeName, Role, Zone};
 use takt_domain::ring::RingKind;
-use takt_wire::takt::control::v1 as wire;
 
 /// Maximum number of partitions whose progress one heartbeat can report: all partitions of the four rings.
 const REPORTS_MAX: usize = 4 * takt_domain::ring::MAX_PARTITIONS;

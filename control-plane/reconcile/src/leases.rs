@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::lease::Lease;
 use takt_domain::State;
 use takt_domain::nodes::{NodeName, NodeStatus};
 use takt_domain::ring::PartitionOwner;
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::lease::Lease;
 
 use crate::heartbeat::ring_kind_to_wire;
 

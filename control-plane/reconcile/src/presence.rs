@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use takt_control_wire::takt::control::v1 as wire;
 use takt_domain::State;
 use takt_domain::nodes::{MAX_NODES, NodeName};
 use takt_model::Revision;
-use takt_wire::takt::control::v1 as wire;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 

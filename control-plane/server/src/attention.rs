@@ -7,6 +7,7 @@ mod throttling;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::cluster::outdated_nodes;
 use takt_domain::ledger::invoice;
 use takt_domain::licences::{self, entitlements};
@@ -14,7 +15,6 @@ use takt_domain::{ResourceKey, ResourceKind, State, TenantStatus, jobs, ledger, 
 use takt_kit::{Problem, blocking};
 use takt_log::ClusterStatus;
 use takt_model::{TenantId, UnixNano};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::RecentTraffic;

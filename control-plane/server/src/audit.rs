@@ -2,11 +2,11 @@
 
 use std::future::ready;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, AuditError};
 use takt_model::{Revision, UnixNano, mask_credentials};
 use takt_views::ResourceFilter;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::auth::{RejectedRequest, RejectedRequestLog};

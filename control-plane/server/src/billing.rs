@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::str::FromStr;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::ledger::budget::ledger_with_replaced_usage;
 use takt_domain::ledger::credit::SpendCommitmentSpec;
 use takt_domain::ledger::invoice::compute_bill;
@@ -17,7 +18,6 @@ use takt_domain::{Map, State};
 use takt_kit::blocking;
 use takt_log::Stored as _;
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::Uuid;
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{ClusterStatus, LogHandle, Member, MembershipChangeError, RaftRole};
 use takt_model::NodeId;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::ledger::budget::{RECEIVED_BYTES, forecast_cost};
 use takt_domain::ledger::invoice::{InvoiceStatus, LineItem, compute_bill, split_by_labels};
@@ -10,7 +11,6 @@ use takt_domain::ledger::{
 };
 use takt_kit::blocking;
 use takt_model::{TenantId, UnixNano};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;

@@ -3,12 +3,12 @@
 pub(crate) mod lookups;
 pub(crate) mod samplers;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::decisions::{Command, DecisionFileEntry, DecisionFileError, DecisionFileId};
 use takt_domain::policies::PolicyId;
 use takt_log::Stored as _;
 use takt_model::{TenantId, TimeRange, UnixNano};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::Uuid;
 

@@ -3,6 +3,7 @@
 mod access;
 mod scan;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::{RealmTenants, TeamLead};
 use takt_domain::jobs::{self, JobKind};
 use takt_domain::undo::{Obstacle, Reversal, Status as UndoStatus};
@@ -10,7 +11,6 @@ use takt_domain::{Event, ResourceKey};
 use takt_log::{AppliedBatch, LogHandle};
 use takt_model::Revision;
 use takt_views::ResourceFilter;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 pub(crate) use access::find_access_policy;

@@ -7,13 +7,13 @@ pub(crate) mod worker;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::jobs::{
     Command, Event, Job, JobCommandError, JobId, JobKind, JobParams, JobStatus, NewJob,
 };
 use takt_log::{Stored as _, stored_field};
 use takt_model::UnixNano;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;

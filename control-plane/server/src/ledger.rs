@@ -2,6 +2,9 @@
 
 use std::str::FromStr as _;
 
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::v1 as node;
 use takt_domain::ledger::budget::{BudgetKind, RECEIVED_BYTES, monthly_budgets};
 use takt_domain::ledger::usage::{
     OffsetRangeUsage, UnpostedUsage, has_future_month_usage, unposted_usage,
@@ -10,9 +13,6 @@ use takt_domain::ledger::{BillingPeriod, Command, Dimension, NameError, Source, 
 use takt_domain::{State, overrides};
 use takt_log::{Stored, stored_field};
 use takt_model::{TenantId, UnixNano};
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::v1 as node;
 use tonic::Status;
 
 use crate::call::{AdminCallContext, HandlerRegistry};

@@ -65,7 +65,7 @@ pub use retention::{RetentionChange, RetentionPreviewer};
 pub use rule_preview::RulePreviewer;
 pub use scheduler::TempoRedactionService;
 pub use services::{CLUSTER_NAME, ControlServices, SubscriptionServer};
-pub use takt_wire::DESCRIPTORS;
+pub use takt_control_wire::DESCRIPTORS;
 pub use traffic::{RecentTraffic, TrafficReader};
 pub use volume::{AttributeRates, CurrentVolume, MeasuredNames, VolumeQuery, VolumeReader};
 pub use voters::{VoterAllowlist, client_certificate};

@@ -4,11 +4,11 @@ pub(crate) mod warning;
 
 use std::sync::Arc;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::licences::{self, Command, Licence, LicenceError, OverallLicenceStatus};
 use takt_log::Stored as _;
 use takt_model::UnixNano;
-use takt_wire::takt::admin::v1 as wire;
 
 use crate::call::HandlerRegistry;
 use crate::errors::require_found;

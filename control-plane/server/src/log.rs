@@ -4,13 +4,13 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt as _, stream};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::TeamLead;
 use takt_domain::{Event, ResourceKey, ResourceKind, State};
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, HistoryPage, LogHandle, PastStateError};
 use takt_model::Revision;
 use takt_views::{LogPosition, ResourceFilter, WatchUpdate};
-use takt_wire::takt::admin::v1 as wire;
 use tokio::sync::watch;
 use tonic::Status;
 

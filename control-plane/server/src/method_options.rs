@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use prost_reflect::Value;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1::MethodPermission;
 use takt_log::method_descriptor;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1::MethodPermission;
 
 static OPTIONS: LazyLock<BTreeMap<AdminMethod, MethodOptions>> = LazyLock::new(|| {
     let methods = AdminMethod::ALL.iter();

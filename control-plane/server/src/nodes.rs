@@ -1,8 +1,8 @@
 //! API handlers for nodes and their leases.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::nodes::{Command, LeaseName, Node, NodeError, NodeLease, NodeName, NodeStatus};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;

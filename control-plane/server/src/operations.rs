@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::{OperationKind as Kind, OperationState as Stands};
 use takt_domain::jobs::{Job, JobId, JobStatus as JobStanding};
 use takt_domain::nodes::{Node, NodeName, NodeStatus as NodeStanding};
 use takt_domain::{State, Tenant, TenantStatus};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::{OperationKind as Kind, OperationState as Stands};
 use tokio::time::Instant;
 use tonic::Status;
 

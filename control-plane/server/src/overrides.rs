@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::overrides::{Command, LayerOverrides, OverridesCommand, override_warning};
 use takt_domain::{OverrideLayer, State};
 use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId, mask_override};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::{AdminCallContext, ChangeResult, HandlerRegistry};

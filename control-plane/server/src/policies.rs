@@ -6,12 +6,12 @@ mod types;
 
 use std::sync::LazyLock;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::policies::{
     Command, DesiredPolicy, Policy, PolicyId, PolicyRef, PolicySet, Spec, lint, rule_type_name,
 };
 use takt_domain::{CommandError, State, policies};
 use takt_model::{TenantId, UnixNano};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::{AdminCallContext, HandlerRegistry};

@@ -1,12 +1,12 @@
 //! Handlers on the leader for node heartbeats, which other replicas relay to it, and for the nodes' lease requests.
 
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::presence_service_server::PresenceService;
 use takt_domain::FencingToken;
 use takt_domain::nodes::Command;
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::{Leader, LogHandle};
 use takt_reconcile::NodeHeartbeatTracker;
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::presence_service_server::PresenceService;
 use tonic::{Request, Response, Status};
 
 use crate::call::HandlerRegistry;

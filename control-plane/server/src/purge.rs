@@ -1,8 +1,8 @@
 //! Handler for workers' progress reports on tenant deletions.
 
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::record_purge_request::Step;
 use takt_domain::tenants::{Command, PurgeReport};
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::record_purge_request::Step;
 
 use crate::call::HandlerRegistry;
 use crate::errors::invalid_argument;

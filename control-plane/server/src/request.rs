@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::OverrideLayer;
 use takt_kit::Clock;
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::{NoContext, Timestamp, Uuid};
 

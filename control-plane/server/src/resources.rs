@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::stream;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_model::Revision;
 use takt_views::{LogPosition, ResourceFilter, Watch};
-use takt_wire::takt::admin::v1 as wire;
 use tokio::time::timeout;
 
 use crate::call::HandlerRegistry;

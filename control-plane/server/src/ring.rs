@@ -2,6 +2,7 @@
 
 mod convert;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::ring::{
     Command, NewPartitions, Ring, RingCommand, RingError, RingKind, partition_name,
 };
@@ -9,7 +10,6 @@ use takt_domain::{CommandContext, CommandId, State, decide};
 use takt_model::UnixNano;
 use takt_policy::shards::{tenant_partitions_since, tenant_write_partitions};
 use takt_reconcile::{LeaderObservations, ReconcileTimeouts, plan};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use uuid::Uuid;
 

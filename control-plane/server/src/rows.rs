@@ -6,6 +6,8 @@ mod kinds;
 mod messages;
 
 use prost::Message as _;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::row::Row;
 use takt_domain::access::Name;
 use takt_domain::decisions::DecisionFileId;
 use takt_domain::ledger::CardName;
@@ -15,8 +17,6 @@ use takt_domain::ring::RingKind;
 use takt_domain::{OverrideLayer, ResourceKey, ResourceKind, State};
 use takt_model::TenantId;
 use takt_views::ResourceFilter;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::row::Row;
 use tonic::Status;
 
 use crate::errors::invalid_argument;

@@ -2,9 +2,9 @@
 
 use std::fmt::Debug;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::{AdminCallContext, HandlerRegistry};

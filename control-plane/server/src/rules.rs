@@ -6,12 +6,12 @@ pub(crate) mod rows;
 
 use std::sync::Arc;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::rules::{
     Command, EffectiveRule, Inheritance, RuleCommandError, RuleType, RulesCommand, find_rule,
     rule_set,
 };
 use takt_domain::{OverrideLayer, State};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::auth::generate_secret;

@@ -2,9 +2,9 @@
 //! authentication and checks apply.
 
 use axum::Router;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::job_service_client::JobServiceClient;
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::job_service_client::JobServiceClient;
 use takt_wire::tempopb::backend_scheduler_server::BackendScheduler;
 use takt_wire::tempopb::{RedactionMode, SubmitRedactionRequest, SubmitRedactionResponse};
 use tonic::metadata::MetadataMap;

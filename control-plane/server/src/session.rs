@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::future::ready;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::{IssuerSpec, Name, TeamLead};
 use takt_domain::{State, access};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::TenantId;
 use takt_oidc::{AuthorizationCode, CodeExchangeError};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::auth::{AuthGuard, GrantExtent};

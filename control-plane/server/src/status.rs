@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use futures::stream;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::ResourceKind;
 use takt_views::{LogPosition, ResourceFilter, WatchUpdate};
-use takt_wire::takt::admin::v1 as wire;
 use tokio::time::timeout;
 
 use crate::call::HandlerRegistry;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::control_service_server::ControlService;
+use takt_control_wire::takt::control::v1::subscribe_request::Said;
 use takt_domain::{CommandId, ResourceKey};
 use takt_model::Revision;
 use takt_reconcile::NodeHeartbeatTracker;
 use takt_views::{LogPosition, ResourceFilter, Watch};
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::control_service_server::ControlService;
-use takt_wire::takt::control::v1::subscribe_request::Said;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Request, Response, Status, Streaming};

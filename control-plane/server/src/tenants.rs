@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::tenants::{BlockFormat, Command, TenantFieldChanges};
 use takt_domain::{CommandError, State, Tenant, TenantStatus};
 use takt_kit::blocking;
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::{AdminCallContext, CellNames, HandlerRegistry};

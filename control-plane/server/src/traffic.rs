@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::{State, TenantStatus};
 use takt_kit::blocking;
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::auth::{AuthGuard, PermissionResource, PermissionVerb};

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::tenants::FieldValue;
 use takt_domain::undo::{
     Command, Conflict, Obstacle, Reversal, Setting, Status as UndoStatus, UndoError, Value,
@@ -16,7 +17,6 @@ use takt_kit::{ApiError, ErrorCode};
 use takt_log::{AppliedBatch, LogHandle};
 use takt_model::Revision;
 use takt_views::ResourceFilter;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 pub(crate) use previous::{find_previous_values, quick_status};

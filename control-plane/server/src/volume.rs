@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::policies::Spec;
 use takt_domain::rules::effective_attribute_rules;
 use takt_http::Peer;
 use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_policy::recommendation::KeptBytes;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::auth::Principal;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
+use takt_control_wire::methods::AdminMethod;
 use takt_http::certificate_names;
 use takt_kit::{ApiError, ErrorCode};
-use takt_wire::methods::AdminMethod;
 use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 
 use crate::auth::{Caller, Principal, is_node_report_method};

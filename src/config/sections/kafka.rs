@@ -56,6 +56,7 @@ pub(super) fn read_kafka(
         let tempo_records = fields.value("tempo_records", "false", "Whether to write one entry per trace, the only format that Tempo can read. It is less efficient, so enable it only while a Tempo component reads the topic. Takt reads both formats.");
         let creates: bool = fields.value("auto_create_topic_enabled", "true", "Whether Takt creates its topics and adds Kafka partitions when you increase the number of partitions in Takt. A new topic gets three replicas if there are enough brokers, and the brokers' default retention.");
         let partitions: u32 = fields.value("auto_create_topic_default_partitions", "1", "Minimum number of partitions for a new topic.");
+        let is_replicated_by_service = fields.value("replicated_by_service", "false", "Whether a managed service keeps the records durable in its own way. Takt then does not report the number of replicas as a problem.");
         let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if !topic.chars().all(is_name) || topic.len() > MAX_TOPIC_BYTES {
             fields.reject_field("topic", format!("must be at most {MAX_TOPIC_BYTES} characters long and contain only letters, digits, `.`, `_` and `-`"));
@@ -79,6 +80,7 @@ pub(super) fn read_kafka(
             compression: compression.print(),
             tempo_records,
             create_partitions: creates.then_some(partitions),
+            is_replicated_by_service,
         })
     })
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
 use serde_json::{Map, Value as Json};
-use takt_wire::takt::admin::v1::Outcome;
+use takt_control_wire::takt::admin::v1::Outcome;
 
 use super::prune::format_unquoted;
 use crate::ctl::attribute_rules::describe_takeover;

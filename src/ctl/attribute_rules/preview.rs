@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
 
 use super::format_output;
 use crate::ctl::call::AdminClient;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
+use takt_control_wire::takt::admin::v1::scope::Scope;
 use takt_model::attribute_rules::{AttributeRule, AttributeRules, SensitiveValue};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
-use takt_wire::takt::admin::v1::scope::Scope;
 use tonic::transport::Channel;
 
 use super::describe_takeover;

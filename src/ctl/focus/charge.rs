@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1 as wire;
 
 use super::write::{ChargeRow, FocusTable, MonthRange};
 

@@ -1,8 +1,8 @@
 //! An invoice as a text document for its recipient.
 
+use takt_control_wire::takt::admin::v1::{Invoice, InvoiceLine, InvoiceLineKind};
+use takt_control_wire::takt::control::log::v1::InvoiceStanding;
 use takt_domain::ledger::Currency;
-use takt_wire::takt::admin::v1::{Invoice, InvoiceLine, InvoiceLineKind};
-use takt_wire::takt::control::log::v1::InvoiceStanding;
 
 use crate::ctl::money::format_amount;
 use crate::ctl::table::format_table;

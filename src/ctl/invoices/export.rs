@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use takt_control_wire::takt::admin::v1::Invoice;
+use takt_control_wire::takt::control::log::v1::InvoiceStanding;
 use takt_domain::ledger::Currency;
-use takt_wire::takt::admin::v1::Invoice;
-use takt_wire::takt::control::log::v1::InvoiceStanding;
 
 use crate::ctl::escape_csv_cell;
 use crate::ctl::money::format_amount;

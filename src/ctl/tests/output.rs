@@ -142,7 +142,7 @@ async fn sample_rates_and_durations_are_shown_with_their_units() {
 
 #[test]
 fn the_last_use_of_a_token_is_shown_as_a_day() {
-    let pool = prost_reflect::DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+    let pool = prost_reflect::DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
     let token = pool.get_message_by_name("takt.admin.v1.Token").unwrap();
     let field = token.get_field_by_name("last_used_at").unwrap();
     let midnight = prost_reflect::Value::U64(1_699_920_000_000_000_000);

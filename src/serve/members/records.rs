@@ -12,9 +12,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use object_store::path::{Path, PathPart};
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use takt_control_wire::takt::admin::v1::Resource;
 use takt_follower::FollowerHandle;
 use takt_kit::{Problem, Problems};
-use takt_wire::takt::admin::v1::Resource;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 

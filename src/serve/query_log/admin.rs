@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_follower::ViewHandle;
 use takt_model::{TenantId, UnixNano};
 use takt_query_log::{
@@ -9,7 +10,6 @@ use takt_query_log::{
 };
 use takt_query_log_store::QueryLogStore;
 use takt_server::{QueryLogError, QueryLogReader};
-use takt_wire::takt::admin::v1 as wire;
 use uuid::Uuid;
 
 use super::cluster::{CancelRequest, RemoteQueries, running_here};

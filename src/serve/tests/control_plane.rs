@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use futures::future::try_join_all;
+use takt_control_wire::takt::admin::v1::RevokeTokenRequest;
+use takt_control_wire::takt::admin::v1::token_service_client::TokenServiceClient;
 use takt_test_network::Link;
-use takt_wire::takt::admin::v1::RevokeTokenRequest;
-use takt_wire::takt::admin::v1::token_service_client::TokenServiceClient;
 use tokio::time::{Instant, interval, sleep};
 
 use super::server::{SimulatedServer, time_until};

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1::CreatePolicyRequest;
+use takt_control_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
+use takt_control_wire::takt::control::log::v1::policy_rule::Rule;
+use takt_control_wire::takt::control::log::v1::{
+    AlwaysSampleRule, PolicyRule, PolicySpec, SpanCountRule,
+};
 use takt_model::{TenantId, TraceId};
 use takt_recent::RecentSpanLocator as _;
-use takt_wire::takt::admin::v1::CreatePolicyRequest;
-use takt_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
-use takt_wire::takt::control::log::v1::policy_rule::Rule;
-use takt_wire::takt::control::log::v1::{AlwaysSampleRule, PolicyRule, PolicySpec, SpanCountRule};
 use tokio::time::{Instant, sleep};
 
 use super::server::{SimulatedServer, time_until};

@@ -6,6 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::memory::InMemory;
+use takt_control_wire::takt::admin::v1::CreatePolicyRequest;
+use takt_control_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
+use takt_control_wire::takt::control::log::v1::policy_rule::Rule;
+use takt_control_wire::takt::control::log::v1::{
+    PolicyRule, PolicySpec, ProbabilisticRule, SpanStatus, StatusCodeRule,
+};
 use takt_journal::bucket::{self, BucketJournals, JournalName};
 use takt_journal::{JournalEngine as _, Offset, OpenedLog, Topic};
 use takt_kit::Tasks;
@@ -15,12 +21,6 @@ use takt_model::{TenantId, TraceId};
 use takt_recent::MAX_SAMPLER_LAG;
 use takt_test_spans::prelude::*;
 use takt_testkit::StoreProxy;
-use takt_wire::takt::admin::v1::CreatePolicyRequest;
-use takt_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
-use takt_wire::takt::control::log::v1::policy_rule::Rule;
-use takt_wire::takt::control::log::v1::{
-    PolicyRule, PolicySpec, ProbabilisticRule, SpanStatus, StatusCodeRule,
-};
 use tokio::time::{Instant, sleep};
 
 use super::server::{SimulatedServer, time_until};

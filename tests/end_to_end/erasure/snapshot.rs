@@ -208,7 +208,7 @@ fn with_trace_ids(url: &str) -> String {
 }
 
 fn reading_methods() -> Vec<MethodDescriptor> {
-    let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+    let pool = DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
     let mut methods = Vec::new();
     for service in pool.services() {
         if service.package_name() == "takt.admin.v1" {

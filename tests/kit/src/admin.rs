@@ -224,7 +224,7 @@ impl Admin {
 }
 
 fn policy_spec(name: &str, rule: Value) -> anyhow::Result<log::PolicySpec> {
-    let descriptor = DescriptorPool::decode(takt_wire::DESCRIPTORS)?
+    let descriptor = DescriptorPool::decode(takt_control_wire::DESCRIPTORS)?
         .get_message_by_name("takt.control.log.v1.PolicySpec")
         .context("the API has no `PolicySpec`")?;
     let mut spec = json!({ "name": name });

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
-use takt_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
-use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
+use takt_control_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
+use takt_control_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
 use tokio::time::{Instant, sleep};
 use tonic::Request;
 use tonic::metadata::MetadataValue;

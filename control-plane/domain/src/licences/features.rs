@@ -5,8 +5,8 @@
 
 use std::fmt;
 
+use takt_control_stored::PolicyField;
 use takt_model::{UnixNano, named};
-use takt_stored::PolicyField;
 
 use super::{LicenceError, OverallLicenceStatus, entitlements};
 use crate::access::{self, PolicySpec};

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use fields::{MAX_PER_SECOND, check_list_length, check_name, check_range, check_text_length};
 use rules::{RuleNesting, check_head_sampling_rule, check_rule};
+use takt_control_stored::PolicyStage;
 use takt_policy::size;
-use takt_stored::PolicyStage;
 
 use super::Spec;
 use super::rule::unwrap_rules;

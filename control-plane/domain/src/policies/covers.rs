@@ -7,8 +7,8 @@
 
 use std::mem::take;
 
-use takt_stored::adaptive_rule::Algorithm;
-use takt_stored::{
+use takt_control_stored::adaptive_rule::Algorithm;
+use takt_control_stored::{
     AndRule, DropRule, LatencyRule, NumericAttributeRule, SpanCountRule, SpanStatus,
 };
 

@@ -1,10 +1,10 @@
 //! Validates sampling policy commands and turns them into events.
 
+use takt_control_stored::PolicyField;
 use takt_model::{TenantId, UnixNano};
 use takt_policy::recommendation::Recommendation;
 use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
 use takt_policy::support::can_keep_traces;
-use takt_stored::PolicyField;
 
 use super::budget::TenantPrices;
 use super::replace::replace_policies;

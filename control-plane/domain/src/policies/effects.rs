@@ -1,8 +1,8 @@
 //! Describes which traces a change to a tenant's sampling policies loses.
 
+use takt_control_stored::match_action::Action;
 use takt_model::TenantId;
 use takt_policy::support::{affects_tail_sampling, can_keep_traces, unsupported_feature};
-use takt_stored::match_action::Action;
 
 use super::covers::{NormalisedRule, matches_everything, matches_superset_of, normalise_rules};
 use super::lint::schedule_includes;

@@ -10,7 +10,7 @@ use takt_model::{UnixNano, named};
 use takt_policy::schedule::PolicySchedule;
 use takt_policy::support;
 
-use takt_stored::{PolicyStage, SpanStatus, WeekWindow};
+use takt_control_stored::{PolicyStage, SpanStatus, WeekWindow};
 
 use super::check::{FieldError, check};
 use super::covers::{

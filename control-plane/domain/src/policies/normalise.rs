@@ -1,9 +1,9 @@
 //! Normalises a policy to the canonical form in which it is stored.
 
-use takt_stored::adaptive_rule::Algorithm;
-use takt_stored::match_action::Action;
-use takt_stored::match_condition::Condition;
-use takt_stored::{
+use takt_control_stored::adaptive_rule::Algorithm;
+use takt_control_stored::match_action::Action;
+use takt_control_stored::match_condition::Condition;
+use takt_control_stored::{
     AdaptiveRule, AndRule, AnomalyDetector, DropRule, Fingerprint, FirstMatchRule, MatchAction,
     MatchDatatype, MatchOperator, MatchPass, MatchScope, MovingAverage, OttlErrorMode, PolicyRule,
     PolicyStage, SpanStatus, Volume,

@@ -1,8 +1,8 @@
 //! The rules of sampling policies. `api/proto/takt/control/log/v1/policies.proto` documents each type and field.
 
+pub use takt_control_stored::policy_rule::Rule;
 pub use takt_policy::rule::rule_type_name;
 pub(super) use takt_policy::size::{child_rules, unwrap_rules};
-pub use takt_stored::policy_rule::Rule;
 
 /// Returns whether a rule depends only on the trace itself, and not on randomness or on other traces.
 ///

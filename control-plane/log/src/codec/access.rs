@@ -2,11 +2,11 @@
 
 mod policy;
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::access::{
     AccessState, Algorithm, ClaimMappingRule, Event, Issuer, IssuerSpec, Name, Policy, Revocation,
     Token, TokenSpec,
 };
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, required, row, variants};

@@ -1,8 +1,8 @@
 //! Stored form of the events and state about the Raft cluster itself, such as its ID and its feature level.
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::cluster::{Cluster, Event, FIRST_LEVEL};
 use takt_domain::time::ClockJump;
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Stored, field, message, required, variants};

@@ -1,12 +1,12 @@
 //! Stored form of the metadata of the files that record sampling decisions. The API uses the same messages.
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::decisions::{
     DecisionFileEntry as Kept, DecisionFileIndex, DecisionFileMeta, DecisionFileRegistry, Event,
     FileRetirementReason, OffsetRange, PolicyTraceCounts, SamplingOutcomeCounts,
     TraceIdSetEncoding,
 };
 use takt_model::{Revision, TenantId, TimeRange, UnixNano};
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Stored, field, message, names, required, variants};

@@ -2,10 +2,10 @@
 
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::State;
 use takt_domain::access::Scope;
 use takt_domain::cluster::EXACT_REPLICAS_LEVEL;
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::state::split_state;
 

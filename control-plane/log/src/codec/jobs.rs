@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1::job::Standing as StoredStanding;
 use takt_domain::jobs::{
     Event, Job, JobId, JobOutcome, JobParams, JobProgress, JobStatus, Jobs, NewJob, WorkerLease,
 };
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::log::v1::job::Standing as StoredStanding;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, required, row, variants};

@@ -4,6 +4,7 @@ mod posting;
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::ledger::credit::{self, CreditSpec, SpendCommitmentSpec};
 use takt_domain::ledger::entry::{self, Account};
 use takt_domain::ledger::invoice::{self, InvoiceDetails, ItemisedCharges};
@@ -17,7 +18,6 @@ use takt_domain::ledger::{
     HashChainHead, Invoice, Labels, Ledger, Source, SpendCommitment, TenantLedger,
 };
 use takt_model::TenantId;
-use takt_wire::takt::control::log::v1 as stored;
 use uuid::Uuid;
 
 use super::DecodeError;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::licences::{
     Event, Licence, LicenceStatus, Licences, RevocationList, SignedLicenceClaims,
 };
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, required, variants};

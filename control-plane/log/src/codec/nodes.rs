@@ -1,9 +1,9 @@
 //! Stored form of nodes and their leases.
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::nodes::{
     Event, LeaseName, Node, NodeInfo, NodeLease, NodeName, NodeStatus, Nodes, Role,
 };
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required, row, variants};

@@ -1,12 +1,12 @@
 //! Stored form of overrides.
 
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1::event::Event as Kind;
+use takt_control_wire::takt::control::log::v1::overrides_event::Event as Later;
 use takt_domain::OverrideLayer;
 use takt_domain::overrides::{Event, LayerOverrides};
 use takt_model::attribute_rules::HASH_SECRET_FIELD;
 use takt_model::{MASK, mask_override};
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::log::v1::event::Event as Kind;
-use takt_wire::takt::control::log::v1::overrides_event::Event as Later;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field};

@@ -1,8 +1,8 @@
 //! Stored form of sampling policies. A policy's specification is already a protobuf message, and is stored unchanged.
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::policies::{Event, Policies, Policy, PolicyId, PolicySet, Spec, normalise_policy};
 use takt_model::TenantId;
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, row, variants};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{BasicNode, EntryPayload, LogId, Membership, StoredMembership};
 use prost::Message as _;
-use takt_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1 as stored;
 
 use super::{DecodeError, batch_from_stored, batch_to_stored};
 use crate::types::{AppliedRaftPosition, Entry, LeaderId, RaftLogId, RaftMembership, Vote};

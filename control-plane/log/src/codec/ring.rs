@@ -1,11 +1,11 @@
 //! Stored form of rings, which record the nodes that own each partition.
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::nodes::Zone;
 use takt_domain::ring::{
     Event, Partition, PartitionOwner, PartitionStatus, Ring, RingChange, RingKind, RingSettings,
     Rings, ZoneAssignment,
 };
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required, row};

@@ -1,11 +1,11 @@
 //! Stored form of rule groups and attribute rules.
 
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1::rule_event::Event as Kind;
 use takt_domain::OverrideLayer;
 use takt_domain::rules::{
     Event, Inheritance, RuleChange, RuleList, RuleSet, RuleType, StoredRule, WrittenRule,
 };
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::log::v1::rule_event::Event as Kind;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required};

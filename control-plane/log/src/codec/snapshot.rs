@@ -8,8 +8,8 @@ use std::io::{self, BufRead, BufReader, Read};
 use prost::Message as _;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use sha2::{Digest as _, Sha256};
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::State;
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::state::{StateDecoder, split_state};
 use super::{DecodeError, applied_position_from_stored, applied_position_to_stored};

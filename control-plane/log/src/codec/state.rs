@@ -1,9 +1,9 @@
 //! Splits the state into protobuf messages that can be encoded separately, and reassembles it.
 
 use prost::Message as _;
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::{RecentCommands, State};
 use takt_model::{Revision, UnixNano};
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::{DecodeError, Row, Stored, decode_command_id, decode_fingerprint, encode_fingerprint};
 

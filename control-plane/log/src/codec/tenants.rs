@@ -1,11 +1,11 @@
 //! Stored form of tenants.
 
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1::event::Event as Kind;
+use takt_control_wire::takt::control::log::v1::tenant_event::Event as Later;
 use takt_domain::tenants::{BlockFormat, Event, FieldValue, PurgeProgress};
 use takt_domain::{Tenant, TenantStatus};
 use takt_model::TenantId;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::log::v1::event::Event as Kind;
-use takt_wire::takt::control::log::v1::tenant_event::Event as Later;
 
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required};

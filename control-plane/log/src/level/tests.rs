@@ -1,10 +1,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use takt_control_wire::levels::MARKS;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::{OverrideLayer, overrides, tenants};
 use takt_model::{BlockFormat, TenantId};
-use takt_wire::levels::MARKS;
-use takt_wire::takt::admin::v1 as wire;
 
 use super::*;
 

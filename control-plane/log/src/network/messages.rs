@@ -5,8 +5,8 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message as _;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::raft::v1 as wire;
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::raft::v1 as wire;
 
 use crate::codec::{
     DecodeError, applied_position_from_stored, applied_position_to_stored, entry_from_stored,

@@ -5,9 +5,9 @@ use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
 use openraft::{EntryPayload, LogId};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
+use takt_control_wire::takt::control::raft::v1 as wire;
 use takt_domain::{CommandId, EventBatch, tenants};
 use takt_model::{Revision, TenantId, UnixNano};
-use takt_wire::takt::control::raft::v1 as wire;
 use uuid::Uuid;
 
 use super::{append_request_from_wire, append_request_to_wire, messages, snapshot_stream};

@@ -8,7 +8,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use prost::Message as _;
 use redb::{Durability, ReadableTable as _};
-use takt_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1 as stored;
 
 use super::{LOG, LogStore, PURGED, VOTE, corruption_error, put_value};
 use crate::codec;

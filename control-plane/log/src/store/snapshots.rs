@@ -11,8 +11,8 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use redb::{Durability, ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction};
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::State;
-use takt_wire::takt::control::log::v1 as stored;
 
 use super::{CHECKPOINTS, CURRENT_SNAPSHOT, LogStore, VALUES, corruption_error, put_value};
 use crate::codec;

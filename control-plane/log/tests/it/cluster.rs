@@ -17,10 +17,10 @@ mod upgrade;
 
 use std::time::Duration;
 
+use takt_control_wire::takt::control::raft::v1::{AppendEntriesRequest, Route};
 use takt_domain::cluster::ClusterId;
 use takt_log::{MembershipChangeError, OpenError, ProposeError, RaftRole};
 use takt_model::{NodeId, Revision};
-use takt_wire::takt::control::raft::v1::{AppendEntriesRequest, Route};
 use uuid::Uuid;
 
 use nodes::{Place, cluster, cluster_of, create, eventually, leader, tenant, voters, write};

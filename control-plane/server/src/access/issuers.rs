@@ -1,8 +1,8 @@
 //! API handlers for OIDC issuers.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::access::{AccessError, Command, Issuer, Name};
-use takt_wire::takt::admin::v1 as wire;
 
 use super::{parse, parse_name};
 use crate::call::HandlerRegistry;

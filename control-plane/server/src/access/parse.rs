@@ -1,12 +1,12 @@
 //! Parses the specs of access policies and issuers from API messages into domain types.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::{
     AccessError, Algorithm, AttributeMismatchAction, ClaimMappingRule, EnforcedAttribute,
     IpNetwork, IssuerSpec, PolicySpec, Realm, RealmTenants, Redaction, Scope, Selector,
     SpanRedactionMode,
 };
 use takt_model::UnixNano;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::errors::{command_rejection_status, invalid_argument};

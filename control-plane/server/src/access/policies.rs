@@ -1,11 +1,11 @@
 //! API handlers for access policies.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::access::{
     AccessError, AttributeMismatchAction, Command, IpNetwork, Name, Policy, PolicySpec, Realm,
     Scope, Selector, SpanRedactionMode,
 };
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{find_visible_policy, parse, parse_name};

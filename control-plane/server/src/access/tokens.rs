@@ -1,11 +1,11 @@
 //! API handlers for tokens. A new token's secret is generated here, and is returned only in the response to the
 //! request that creates the token.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::access::{AccessError, Command, Name, NewToken, Token};
 use takt_kit::token_use::FIRST_USE_DELAY;
 use takt_model::UnixNano;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{find_visible_policy, find_visible_token, parse_name};

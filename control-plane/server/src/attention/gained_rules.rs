@@ -1,7 +1,7 @@
 //! Lists the tenants that have gained default attribute rules in the upgrade (ADR 157).
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::{ResourceKey, ResourceKind, State};
-use takt_wire::takt::admin::v1 as wire;
 
 use super::critical_problem;
 

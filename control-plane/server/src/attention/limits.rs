@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::ledger::budget::{BudgetKind, MonthlyBudget, monthly_budgets};
 use takt_domain::{OverrideLayer, ResourceKey, ResourceKind, State, TenantStatus, overrides};
 use takt_model::{TenantId, UnixNano};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::throttling::current_throttling;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::overrides::effective_limits;
 use takt_domain::{OverrideLayer, State};
 use takt_log::LogHandle;
 use takt_model::{Limits, Revision, TenantId, UnixNano};
-use takt_wire::takt::admin::v1 as wire;
 
 use crate::RecentTraffic;
 use crate::call::AdminCallContext;

@@ -15,7 +15,7 @@ use takt_oidc::KeyCache;
 use takt_policy::credentials::Credentials;
 use takt_policy::secret::TokenSecret;
 
-use takt_wire::takt::admin::v1::OidcIssuer;
+use takt_control_wire::takt::admin::v1::OidcIssuer;
 
 use super::Role;
 use super::caller::{Caller, Principal, RoleGrant};

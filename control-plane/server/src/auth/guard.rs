@@ -16,6 +16,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use prometheus_client::registry::Registry;
+use takt_control_wire::methods::AdminMethod;
 use takt_domain::State;
 use takt_domain::access::{AccessState, TeamLead};
 use takt_http::{BodyError, Peer, read_body};
@@ -28,7 +29,6 @@ use takt_model::{Limits, TenantId};
 use takt_oidc::{
     IssuerClient, KEYS_UNAVAILABLE, KeyCache, NullIssuerClient, SignInFlow, keys_unavailable_error,
 };
-use takt_wire::methods::AdminMethod;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 

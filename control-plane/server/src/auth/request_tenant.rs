@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use prost_reflect::DynamicMessage;
+use takt_control_wire::methods::AdminMethod;
 use takt_log::method_descriptor;
 use takt_model::TenantId;
-use takt_wire::methods::AdminMethod;
 
 use super::rules::rule_for;
 use crate::request::single_grpc_message;

@@ -1,13 +1,13 @@
 //! The permission that each API method requires, from the option `permission` in its proto.
 
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1::Callers;
+use takt_control_wire::takt::admin::v1::method_permission::Requirement;
 use takt_model::named;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1::Callers;
-use takt_wire::takt::admin::v1::method_permission::Requirement;
 
 use crate::method_options::MethodOptions;
 
-pub use takt_wire::takt::admin::v1::PermissionResource;
+pub use takt_control_wire::takt::admin::v1::PermissionResource;
 
 /// The permission that a method requires, and where its request names the tenant. `method_options.proto` describes
 /// the fields.

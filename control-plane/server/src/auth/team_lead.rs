@@ -6,14 +6,14 @@
 mod selectors;
 
 use prost::Message;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::{AccessError, AccessState, ExcessRight, Name, PolicySpec, TeamLead};
 use takt_domain::rules::{RuleCommandError, effective_attribute_rules};
 use takt_domain::{OverrideLayer, State};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::attribute_rules::AttributeRule;
 use takt_model::{Limits, TenantId, UnixNano};
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::access::{find_visible_policy, find_visible_token, parse_name};

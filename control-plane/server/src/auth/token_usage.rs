@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::token_use_service_client::TokenUseServiceClient;
 use takt_domain::access::{Command, Day, MAX_TOKENS_PER_USE_REPORT, TokenHash};
 use takt_domain::{CommandId, State};
 use takt_kit::Clock;
 use takt_kit::token_use::TokenUseReport;
 use takt_log::{Leader, LogHandle, Proposal};
 use takt_model::UnixNano;
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::token_use_service_client::TokenUseServiceClient;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;

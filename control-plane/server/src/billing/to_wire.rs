@@ -1,12 +1,12 @@
 //! Converts rate cards, credits, commitments and invoices to API messages.
 
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::State;
 use takt_domain::ledger::invoice::{LineItem, split_by_labels};
 use takt_domain::ledger::{CardName, ItemisedCharges, TenantLedger};
 use takt_log::{Row as _, Stored as _};
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1 as stored;
 use uuid::Uuid;
 
 pub(crate) fn find_rate_card(state: &State, name: &CardName) -> Option<wire::RateCard> {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::ReadCaller;
 use takt_model::{TenantId, TraceId};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::call::HandlerRegistry;

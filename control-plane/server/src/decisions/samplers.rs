@@ -1,14 +1,14 @@
 //! Handlers with which samplers, compactors and queriers maintain and read the list of sampling decision files.
 
 use prost::Message as _;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::v1 as control;
 use takt_domain::decisions::{
     Command, DecisionFileId, DecisionFileMeta, unregistered_decision_files,
 };
 use takt_log::stored_field;
 use takt_model::UnixNano;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::v1 as control;
 use tonic::Status;
 
 use super::{parse_segment_id, time_range, to_wire};

@@ -3,8 +3,8 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 
 use crate::request::single_grpc_message;
 
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn every_change_begins_with_what_an_id_is_put_into() {
-        let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap();
+        let pool = DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap();
         let methods = pool.services().flat_map(|service| {
             let methods: Vec<_> = service.methods().collect();
             methods

@@ -7,11 +7,11 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 use prost::Message as _;
+use takt_control_wire::takt::control::v1::RedactionCriteria;
 use takt_domain::jobs::{Command, Event, Job, JobParams, MAX_BATCH, MAX_TEXT_BYTES, NewJob};
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::attribute_rules::AttributeRules;
 use takt_model::{CriteriaReference, TenantId};
-use takt_wire::takt::control::v1::RedactionCriteria;
 use tonic::{Code, Status};
 use uuid::Uuid;
 

@@ -1,5 +1,7 @@
 //! Handlers that create a single job: a redaction that a user requests, or work that a node finds to be due.
 
+use takt_control_wire::takt::admin::v1 as admin;
+use takt_control_wire::takt::control::v1 as wire;
 use takt_domain::jobs::{Event, JobId, JobParams, NewJob};
 use takt_domain::overrides::effective_limits;
 use takt_domain::rules::effective_attribute_rules;
@@ -7,8 +9,6 @@ use takt_kit::{ApiError, ErrorCode};
 use takt_log::stored_field;
 use takt_model::attribute_rules::{AttributeRule, AttributeRules};
 use takt_model::{Limits, TenantId, TraceId, UnixNano};
-use takt_wire::takt::admin::v1 as admin;
-use takt_wire::takt::control::v1 as wire;
 use tonic::Status;
 
 use super::criteria::plan_jobs;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::control::v1 as wire;
 use takt_domain::jobs::{Command, Event, Job, JobId, JobProgress, JobStatus, WorkerLease};
 use takt_domain::{FencingToken, State};
 use takt_log::{Stored as _, stored_field};
-use takt_wire::takt::control::v1 as wire;
 
 use super::{parse_job_id, parse_kinds};
 use crate::call::HandlerRegistry;

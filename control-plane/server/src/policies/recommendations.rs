@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::policies::Command;
 use takt_kit::{ApiError, ErrorCode, ReadCaller};
 use takt_policy::recommendation::Recommendation;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{lint_policy_set, require_tenant, to_wire};

@@ -1,11 +1,11 @@
 //! Converts sampling policies to API messages.
 
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1::event::Event as Stored;
+use takt_control_wire::takt::control::log::v1::policy_event::Event;
 use takt_domain::State;
 use takt_domain::policies::{FindingKind, LintFinding, Policy, PolicyId, PolicySet};
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1::event::Event as Stored;
-use takt_wire::takt::control::log::v1::policy_event::Event;
 
 /// Returns all of a tenant's sampling policies as an API message. If it never had any, the version is 0.
 pub(crate) fn policy_set_to_wire(state: &State, tenant: &TenantId) -> wire::PolicySet {

@@ -3,13 +3,13 @@
 use prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
 };
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1 as wire;
 
 const RULE: &str = "takt.control.log.v1.PolicyRule";
 
 /// Returns all policy types, in the order of the protobuf definition.
 pub(super) fn policy_types() -> Vec<wire::PolicyType> {
-    let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS)
+    let pool = DescriptorPool::decode(takt_control_wire::DESCRIPTORS)
         .expect("the descriptors are built in, and a test reads them");
     let rule = pool
         .get_message_by_name(RULE)
@@ -94,10 +94,10 @@ fn leading_comment(file: &FileDescriptor, path: &[i32]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use takt_domain::policies::{Rule, rule_type_name};
-    use takt_wire::takt::control::log::v1::{
+    use takt_control_wire::takt::control::log::v1::{
         AlwaysSampleRule, AndRule, DropRule, TraceFlagsRule, TraceqlRule,
     };
+    use takt_domain::policies::{Rule, rule_type_name};
 
     use super::*;
 

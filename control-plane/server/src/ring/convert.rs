@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::nodes::Zone;
 use takt_domain::ring::{Partition, PartitionOwner, PartitionStatus, Ring, RingKind, RingSettings};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::errors::invalid_argument;

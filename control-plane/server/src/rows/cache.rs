@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
+use takt_control_wire::takt::admin::v1::row::Row;
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::node_row;
 use takt_domain::access::Name;
 use takt_domain::{ResourceKey, State};
 use takt_model::attribute_rules::HASH_SECRET_FIELD;
 use takt_model::{Revision, mask_override};
-use takt_wire::takt::admin::v1::row::Row;
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::node_row;
 
 /// A cache of resources encoded as protobuf messages (*rows*), shared by all subscribers of a replica.
 #[derive(Debug, Default)]
@@ -73,9 +73,9 @@ fn encode_row(state: &State, subject: &ResourceKey, with_secret: bool) -> Option
                 }
             }
             let row = Some(Row::Overrides(layer));
-            node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row })
+            node_row::Row::Shown(takt_control_wire::takt::admin::v1::Row { row })
         }
-        row => node_row::Row::Shown(takt_wire::takt::admin::v1::Row { row }),
+        row => node_row::Row::Shown(takt_control_wire::takt::admin::v1::Row { row }),
     };
     Some(wire::NodeRow { row: Some(row) }.encode_to_vec().into())
 }

@@ -1,11 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use takt_control_wire::takt::control::log::v1::Batch as Stored;
+use takt_control_wire::takt::control::v1::node_row;
 use takt_domain::{CommandId, Event, EventBatch, overrides, tenants};
 use takt_model::{Revision, UnixNano};
 use takt_views::{LogPosition, WatchUpdate};
-use takt_wire::takt::control::log::v1::Batch as Stored;
-use takt_wire::takt::control::v1::node_row;
 use uuid::Uuid;
 
 use super::*;
@@ -206,7 +206,7 @@ fn nodes_are_told_what_tokens_are_recognised_by_and_people_are_not() {
     let (name, token) = state.access.tokens().iter().next().unwrap();
     let subject = ResourceKey::named(ResourceKind::Token, name.as_str());
     let row = cache::encode(&state, &subject).unwrap();
-    let row = takt_wire::takt::control::v1::NodeRow::decode(row).unwrap();
+    let row = takt_control_wire::takt::control::v1::NodeRow::decode(row).unwrap();
     let Some(node_row::Row::Token(told)) = row.row else {
         panic!("{row:?}");
     };

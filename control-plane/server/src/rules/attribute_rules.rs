@@ -1,11 +1,11 @@
 //! API handlers for attribute rules and the exemptions from them.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::Command;
 use takt_domain::rules::{
     RuleType, RulesCommand, effective_rules, find_rule, rule_set, stored_rules,
 };
 use takt_model::attribute_rules::AttributeRule;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{attribute_rule_to_wire, change_rules, get_rule, read_scope, scope_inheritance};

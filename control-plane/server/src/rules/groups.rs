@@ -1,10 +1,10 @@
 //! API handlers for rule groups.
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::rules::{
     RuleType, RulesCommand, effective_rules, find_rule, rule_set, stored_rules,
 };
 use takt_model::rules::RuleGroup;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{change_rules, get_rule, group_to_wire, read_scope, scope_inheritance};

@@ -4,11 +4,11 @@
 
 use std::ops::Bound;
 
+use takt_control_wire::takt::admin::v1::row::Row;
 use takt_domain::overrides::USER_CONFIGURABLE;
 use takt_domain::rules::{EffectiveRule, RuleSet, RuleType, inheritance_key};
 use takt_domain::{OverrideLayer, ResourceKey, ResourceKind, State};
 use takt_model::TenantId;
-use takt_wire::takt::admin::v1::row::Row;
 
 use super::{attribute_rule_to_wire, group_to_wire, inheritance_to_wire};
 

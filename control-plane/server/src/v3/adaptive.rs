@@ -2,11 +2,11 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_dialects::grafana;
 use takt_domain::policies::Spec;
 use takt_kit::{ApiError, ErrorCode};
 use takt_policy::support::affects_tail_sampling;
-use takt_wire::takt::admin::v1 as wire;
 use uuid::Uuid;
 
 use super::context::{HandlerError, HttpRequestContext, Result};

@@ -1,8 +1,8 @@
 //! v3 handlers for clusters. The only cluster is this installation.
 
 use serde::Serialize;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::{ApiError, ErrorCode};
-use takt_wire::takt::admin::v1 as wire;
 
 use super::context::{HandlerError, HttpRequestContext, Result};
 use super::json::ResourceStatus;

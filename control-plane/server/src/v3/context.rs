@@ -8,11 +8,11 @@ use http::{HeaderMap, HeaderName, Method, Version};
 use http_body_util::BodyExt as _;
 use prost::Message;
 use serde::de::DeserializeOwned;
+use takt_control_wire::methods::MethodRequest;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_http::Peer;
 use takt_model::TenantId;
 use takt_policy::credentials::Credentials;
-use takt_wire::methods::MethodRequest;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use tower::ServiceExt as _;
 

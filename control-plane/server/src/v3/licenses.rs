@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1::{LicenceClaims, LicenceStanding};
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1::{LicenceClaims, LicenceStanding};
 
 use super::context::{HttpRequestContext, Result};
 use super::json::{ResourceStatus, format_time};

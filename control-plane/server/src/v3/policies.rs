@@ -2,8 +2,8 @@
 //! deny selectors. It omits them from responses, and preserves them when a policy is replaced.
 
 use serde::{Deserialize, Deserializer, Serialize};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::{ApiError, ErrorCode};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::context::{HttpRequestContext, Result};

@@ -3,7 +3,7 @@
 use axum::routing::MethodFilter;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use takt_wire::methods::AdminMethod;
+use takt_control_wire::methods::AdminMethod;
 
 use super::context::{HttpRequestContext, Result};
 use super::response::JsonResponse;

@@ -1,7 +1,7 @@
 //! v3 handlers for tenants. A suspended tenant appears as inactive, and a tenant that is being deleted is not found.
 
 use serde::{Deserialize, Serialize};
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::context::{HandlerError, HttpRequestContext, Result};

@@ -1,7 +1,7 @@
 //! v3 handlers for tokens. A token's secret appears only in the response to the request that creates the token.
 
 use serde::{Deserialize, Serialize};
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1 as wire;
 
 use super::context::{HttpRequestContext, Result};
 use super::json::{ResourceStatus, format_time, parse_time};

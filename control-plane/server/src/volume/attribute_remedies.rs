@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1::policy_rule::Rule;
+use takt_control_wire::takt::control::log::v1::{PolicyRule, TraceqlRule};
 use takt_domain::policies::Spec;
 use takt_model::attribute_rules::{AttributeAction, AttributeRule, AttributeRules};
 use takt_policy::support::affects_tail_sampling;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1::policy_rule::Rule;
-use takt_wire::takt::control::log::v1::{PolicyRule, TraceqlRule};
 use tonic::Status;
 
 use super::savings::{RemovedBytes, SavingEstimator};

@@ -1,15 +1,15 @@
 //! Proposes and applies sampling policies that reduce the traces of one service or span name, and
 //! leave all other traces as they are.
 
-use takt_domain::policies::{Command, DesiredPolicy, MAX_NAME_BYTES, Spec};
-use takt_policy::recommendation::{KEEP_THE_REST, drop_unless_failed, keep_the_rest};
-use takt_policy::support::{affects_tail_sampling, can_keep_traces};
-use takt_wire::takt::admin::v1::{self as wire, SamplingRemedyAction as Action};
-use takt_wire::takt::control::log::v1::policy_rule::Rule;
-use takt_wire::takt::control::log::v1::{
+use takt_control_wire::takt::admin::v1::{self as wire, SamplingRemedyAction as Action};
+use takt_control_wire::takt::control::log::v1::policy_rule::Rule;
+use takt_control_wire::takt::control::log::v1::{
     FirstMatchRule, MatchAction, MatchCase, MatchCondition, MatchKeep, PolicyRule, PolicyStage,
     TraceqlRule, match_action, match_condition,
 };
+use takt_domain::policies::{Command, DesiredPolicy, MAX_NAME_BYTES, Spec};
+use takt_policy::recommendation::{KEEP_THE_REST, drop_unless_failed, keep_the_rest};
+use takt_policy::support::{affects_tail_sampling, can_keep_traces};
 use tonic::Status;
 
 use super::savings::{RemovedBytes, SavingEstimator};

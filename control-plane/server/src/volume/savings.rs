@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::State;
 use takt_domain::ledger::budget::{cost_before_credits, ledger_with_replaced_usage};
 use takt_domain::ledger::{BillingPeriod, Currency, Dimension};
@@ -9,7 +10,6 @@ use takt_domain::policies::Spec;
 use takt_model::TenantId;
 use takt_policy::recommendation::KeptBytes;
 use takt_policy::support::affects_tail_sampling;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{CurrentVolume, volume_reader};

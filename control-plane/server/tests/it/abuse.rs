@@ -22,9 +22,9 @@ mod traffic;
 use std::time::Duration;
 
 use prost::Message as _;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_server::auth::{MAX_REQUEST_BYTES, TokenSecret, generate_secret};
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use node::{Node, policy};

@@ -11,11 +11,11 @@ mod undo;
 
 use std::collections::BTreeMap;
 
-use takt_wire::takt::admin::v1 as admin;
-use takt_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
-use takt_wire::takt::admin::v1::{Resource, row};
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::subscribe_request::Said;
+use takt_control_wire::takt::admin::v1 as admin;
+use takt_control_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
+use takt_control_wire::takt::admin::v1::{Resource, row};
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::subscribe_request::Said;
 use tonic::Code;
 use uuid::Uuid;
 

@@ -14,8 +14,8 @@ mod work;
 
 use std::time::Duration;
 
-use takt_wire::takt::admin::v1::GetAttentionRequest;
-use takt_wire::takt::admin::v1::attention_service_client::AttentionServiceClient;
+use takt_control_wire::takt::admin::v1::GetAttentionRequest;
+use takt_control_wire::takt::admin::v1::attention_service_client::AttentionServiceClient;
 use tonic::service::Routes;
 
 /// Ends a test that hangs.

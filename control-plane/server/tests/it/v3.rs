@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use http::Method;
 use serde_json::json;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_server::auth::MAX_REQUEST_BYTES;
-use takt_wire::takt::admin::v1 as wire;
 
 use node::{NOW, Node, envelope};
 

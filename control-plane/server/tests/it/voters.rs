@@ -11,22 +11,22 @@ use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
+use takt_control_wire::takt::control::raft::v1::DescribeRequest;
+use takt_control_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
+use takt_control_wire::takt::control::v1::control_service_client::ControlServiceClient;
+use takt_control_wire::takt::control::v1::presence_service_client::PresenceServiceClient;
+use takt_control_wire::takt::control::v1::subscribe_request::Said;
+use takt_control_wire::takt::control::v1::usage_service_client::UsageServiceClient;
+use takt_control_wire::takt::control::v1::{
+    Begin, PostUsageRequest, ReportPresenceRequest, SubscribeRequest, UsageRange,
+};
 use takt_kit::{ManualClock, Tasks};
 use takt_log::{HistoryPage, LogDependencies, LogHandle, Settings};
 use takt_model::{Limits, UnixNano};
 use takt_server::{ControlServices, VoterAllowlist};
 use takt_views::Views;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
-use takt_wire::takt::control::raft::v1::DescribeRequest;
-use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
-use takt_wire::takt::control::v1::control_service_client::ControlServiceClient;
-use takt_wire::takt::control::v1::presence_service_client::PresenceServiceClient;
-use takt_wire::takt::control::v1::subscribe_request::Said;
-use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
-use takt_wire::takt::control::v1::{
-    Begin, PostUsageRequest, ReportPresenceRequest, SubscribeRequest, UsageRange,
-};
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{

@@ -15,6 +15,7 @@ use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::v1 as wire;
 
 use crate::access::decode_row;
+use crate::account::service_boundaries;
 use crate::rows::RowKey;
 use crate::rules::{RULE_RESOURCES, add_rules, has_rules, is_migrated};
 use crate::{Member, Partition, Role, Tenant, TenantState, UnknownTenantPolicy, View};
@@ -184,13 +185,12 @@ impl ViewState {
 
     /// Reads the times at which a tenant's terms start or end from the row of its account.
     fn update_service_boundaries(&mut self, tenant: &str, row: Option<&Bytes>) {
-        let terms = match row.map(decode_row) {
-            Some(Ok(Some(Row::Account(account)))) => account.terms,
+        let times = match row.map(decode_row) {
+            Some(Ok(Some(Row::Account(account)))) => {
+                service_boundaries(&account).unwrap_or_default()
+            }
             _ => Vec::new(),
         };
-        let terms = terms.into_iter().filter_map(|dated| dated.terms);
-        let times = terms.flat_map(|terms| [terms.since, terms.until]).flatten();
-        let times: Vec<UnixNano> = times.map(UnixNano).collect();
 
         let boundaries = &mut self.view.service_boundaries;
         if times.is_empty() {

@@ -6,7 +6,7 @@ use axum::handler::Handler;
 use axum::routing::{MethodFilter, any, on};
 use takt_endpoints::Endpoint;
 use takt_policy::scope::Scope;
-use takt_wire::methods::{AdminMethod, DataMethod};
+use takt_wire::methods::DataMethod;
 
 pub use takt_endpoints::RouteAccess;
 
@@ -53,7 +53,9 @@ fn grpc_method_access(path: &str) -> Option<RouteAccess> {
     if tools.iter().any(|begin| path.starts_with(begin)) {
         return Some(RouteAccess::Public);
     }
-    if AdminMethod::of_path(path).is_some() {
+    // The control plane rejects the methods that it does not know.
+    let packages = ["/takt.admin.v1.", "/takt.control.v1."];
+    if packages.iter().any(|package| path.starts_with(package)) {
         return Some(RouteAccess::ControlPlane);
     }
     Some(match DataMethod::of_path(path)? {

@@ -91,7 +91,7 @@ impl Settings {
             merged_class: None,
             adopt: false,
             read_only: false,
-            hedge_requests_at: Duration::ZERO,
+            hedge_requests_at: Duration::from_secs(1),
             disk_cache: None,
         }
     }

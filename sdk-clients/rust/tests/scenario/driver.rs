@@ -10,7 +10,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDes
 use serde_json::{Value, json};
 use takt_admin::{Client, Credential, Error, Method, Oidc, Unary, v1};
 
-const CONTRACT: &[u8] = include_bytes!("../../../../api/wire/src/gen/descriptors.bin");
+const CONTRACT: &[u8] = include_bytes!("../../../../api/control-wire/src/gen/descriptors.bin");
 
 struct Driver {
     contract: DescriptorPool,

@@ -7,12 +7,12 @@ use chrono::DateTime;
 use futures::future::join_all;
 use reqwest::Url;
 use serde_json::Value;
+use takt_control_wire::takt::admin::v1 as admin;
+use takt_control_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
+use takt_control_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
+use takt_control_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
+use takt_control_wire::takt::admin::v1::rule_group_service_client::RuleGroupServiceClient;
 use takt_model::{TenantId, UnixNano};
-use takt_wire::takt::admin::v1 as admin;
-use takt_wire::takt::admin::v1::attribute_rule_service_client::AttributeRuleServiceClient;
-use takt_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
-use takt_wire::takt::admin::v1::policy_service_client::PolicyServiceClient;
-use takt_wire::takt::admin::v1::rule_group_service_client::RuleGroupServiceClient;
 use tokio::time::{sleep, timeout};
 
 use super::queries::{Function, LabelStyle, Query};

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use serde_json::{Value, json};
-use takt_model::UnixNano;
-use takt_wire::takt::control::log::v1::policy_rule::Rule;
-use takt_wire::takt::control::log::v1::{
+use takt_control_wire::takt::control::log::v1::policy_rule::Rule;
+use takt_control_wire::takt::control::log::v1::{
     AlwaysSampleRule, DropRule, PolicyRule, PolicySpec, ProbabilisticRule, SpanStatus,
     StatusCodeRule, StringAttributeRule,
 };
+use takt_model::UnixNano;
 
 use super::queries::{
     DURATION, Function, NUMERIC_FIELDS, QUANTILES, Query, SERVICE, STATUS_CODE, TIER,

@@ -5,9 +5,9 @@ use std::io::{self, Read};
 
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
-use takt_wire::takt::control::log::v1::backup_part::Part;
-use takt_wire::takt::control::log::v1::event::Event;
-use takt_wire::takt::control::log::v1::{self as stored, BackupPart};
+use takt_control_wire::takt::control::log::v1::backup_part::Part;
+use takt_control_wire::takt::control::log::v1::event::Event;
+use takt_control_wire::takt::control::log::v1::{self as stored, BackupPart};
 use uuid::Uuid;
 
 /// Fields that are set for every tenant, again and again.

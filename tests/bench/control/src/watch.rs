@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use prometheus_client::registry::Registry;
+use takt_control_wire::takt::control::v1 as wire;
+use takt_control_wire::takt::control::v1::control_service_client::ControlServiceClient;
+use takt_control_wire::takt::control::v1::subscribe_request::Said;
 use takt_domain::{Command, CommandId, tenants};
 use takt_kit::{SystemClock, Tasks};
 use takt_log::{LogDependencies, LogHandle, Proposal, Settings};
 use takt_model::{Limits, TenantId};
 use takt_server::ControlServices;
 use takt_views::Views;
-use takt_wire::takt::control::v1 as wire;
-use takt_wire::takt::control::v1::control_service_client::ControlServiceClient;
-use takt_wire::takt::control::v1::subscribe_request::Said;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};

@@ -29,8 +29,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use futures::future::try_join_all;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_server::auth::AdminToken;
-use takt_wire::takt::admin::v1 as wire;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, timeout};
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
+use takt_control_wire::takt::control::v1::PartitionReport;
 use takt_distributor::Distributor;
 use takt_follower::ViewHandle;
 use takt_journal::bucket::{self, JournalName};
@@ -22,7 +23,6 @@ use takt_peers::{
 use takt_placement::bucket::{self as placement, BucketCluster};
 use takt_placement::{ControlClient, Placement};
 use takt_store::{Catalogue, Store, catalogue};
-use takt_wire::takt::control::v1::PartitionReport;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Deployment;

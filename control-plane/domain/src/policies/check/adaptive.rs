@@ -1,7 +1,7 @@
 //! Validates adaptive sampling rules.
 
-use takt_stored::adaptive_rule::Algorithm;
-use takt_stored::{AdaptiveRule, MovingAverage};
+use takt_control_stored::adaptive_rule::Algorithm;
+use takt_control_stored::{AdaptiveRule, MovingAverage};
 
 use super::fields::{
     DAY, MAX_KEYS, MAX_PER_SECOND, SECOND, check_bounds_ordered, check_keys, check_range,

@@ -1,12 +1,12 @@
 //! Validates `first_match` sampling rules, in which the first case whose conditions match a trace chooses the action.
 
-use takt_policy::rule::OPERATORS;
-use takt_stored::match_action::Action;
-use takt_stored::match_condition::Condition;
-use takt_stored::{
+use takt_control_stored::match_action::Action;
+use takt_control_stored::match_condition::Condition;
+use takt_control_stored::{
     FirstMatchRule, MatchAction, MatchCase, MatchCompare, MatchDatatype as Datatype,
     MatchOperator as Operator, MatchScope,
 };
+use takt_policy::rule::OPERATORS;
 
 use super::adaptive::check_adaptive;
 use super::fields::{

@@ -1,6 +1,6 @@
 //! Validates the fields and the nesting of each type of rule.
 
-use takt_stored::{
+use takt_control_stored::{
     AndRule, AnomalyRule, CompositeRule, DiversityRule, DropRule, Fingerprint, LatencyRule,
     NumericAttributeRule, OttlConditionRule, PolicyRule, StringAttributeRule,
 };

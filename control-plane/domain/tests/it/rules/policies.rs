@@ -4,16 +4,16 @@ mod check;
 mod laws;
 mod lints;
 
+use takt_control_stored::{
+    AlwaysSampleRule, AndRule, DropRule, LatencyRule, NotRule, PolicyField as Field, PolicyRule,
+    PolicyStage, ProbabilisticRule, RateLimitingRule, StringAttributeRule, TraceFlagsRule,
+};
 use takt_domain::policies::{
     self, Command, DesiredPolicy, Event, MAX_POLICIES, MAX_SET_BYTES, PolicyError, PolicyId,
     PolicyRef, Rule, Spec,
 };
 use takt_domain::{CommandError as Refusal, ResourceKind, tenants};
 use takt_model::{Revision, TenantId, UnixNano};
-use takt_stored::{
-    AlwaysSampleRule, AndRule, DropRule, LatencyRule, NotRule, PolicyField as Field, PolicyRule,
-    PolicyStage, ProbabilisticRule, RateLimitingRule, StringAttributeRule, TraceFlagsRule,
-};
 
 use crate::rules::given::given;
 

@@ -1,11 +1,11 @@
 //! Stored form of an access policy's specification.
 
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1::access_matcher::Value as StoredValue;
 use takt_domain::access::{
     AttributeMismatchAction, Comparison, EnforcedAttribute, FieldScope, FiniteFloat, IpNetwork,
     Matcher, PolicySpec, Realm, RealmTenants, Redaction, Scope, Selector, SpanRedactionMode, Value,
 };
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::log::v1::access_matcher::Value as StoredValue;
 
 use crate::codec::DecodeError;
 use crate::codec::mapping::{Stored, field, illegal, message, names, required};

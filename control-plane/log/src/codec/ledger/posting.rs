@@ -1,9 +1,9 @@
 //! Stored form of postings, the records of a tenant's billing ledger, which are chained together by their hashes.
 
+use takt_control_wire::takt::control::log::v1 as stored;
 use takt_domain::ledger::chain::{Posting, PostingContent, UsageLine, UsagePosting};
 use takt_domain::ledger::entry::{Account, EntryCause, EntryLine, LedgerEntry};
 use takt_model::TimeRange;
-use takt_wire::takt::control::log::v1 as stored;
 
 use crate::codec::DecodeError;
 use crate::codec::mapping::{Row, Stored, field, message, required};

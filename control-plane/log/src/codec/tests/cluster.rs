@@ -1,9 +1,9 @@
 //! Example events about the control plane's own cluster, for the codec tests.
 
 use prost::Message as _;
+use takt_control_wire::takt::control::log::v1::Snapshot;
 use takt_domain::State;
 use takt_domain::cluster::{ClusterId, Event};
-use takt_wire::takt::control::log::v1::Snapshot;
 use uuid::Uuid;
 
 use super::super::encode_snapshot;

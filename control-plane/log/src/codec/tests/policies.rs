@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use takt_control_wire::takt::control::log::v1::adaptive_rule::Algorithm;
+use takt_control_wire::takt::control::log::v1::match_action::Action;
+use takt_control_wire::takt::control::log::v1::match_condition::Condition;
+use takt_control_wire::takt::control::log::v1::*;
 use takt_domain::policies::{Event, PolicyId, Rule, Spec, normalise_policy, rule_type_name};
-use takt_wire::takt::control::log::v1::adaptive_rule::Algorithm;
-use takt_wire::takt::control::log::v1::match_action::Action;
-use takt_wire::takt::control::log::v1::match_condition::Condition;
-use takt_wire::takt::control::log::v1::*;
 
 use super::{
     AppliedRaftPosition, EventBatch, Revision, State, TenantId, any, batch_of, decode_snapshot,

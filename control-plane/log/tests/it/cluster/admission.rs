@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use prost::Message as _;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::raft::v1 as wire;
 use takt_model::NodeId;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::raft::v1 as wire;
 
 use super::nodes::{Node, Place, cluster, eventually, leader, voters, write};
 

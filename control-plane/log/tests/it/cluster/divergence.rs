@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::log::v1::event::Event as Kind;
+use takt_control_wire::takt::control::log::v1::ledger_event::Event as LedgerKind;
 use takt_domain::ledger::rate_card::{BillingTerms, RateCardPrices};
 use takt_domain::ledger::{self, CardName};
 use takt_log::{OpenError, Proposal, ProposeError};
 use takt_model::Revision;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::log::v1::event::Event as Kind;
-use takt_wire::takt::control::log::v1::ledger_event::Event as LedgerKind;
 
 use super::nodes::{Place, cluster, create, eventually, propose, tenant, voters, write};
 

@@ -1,8 +1,8 @@
 //! Tests how a node handles log entries that a newer version wrote.
 
 use prost::Message as _;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::raft::v1 as wire;
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::raft::v1 as wire;
 use tonic::Code;
 
 use super::nodes::{cluster, eventually, leader, write};

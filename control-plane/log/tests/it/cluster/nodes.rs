@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use prometheus_client::registry::Registry;
+use takt_control_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use takt_domain::{Command, CommandId, tenants};
 use takt_kit::{ManualClock, Tasks};
 use takt_log::{
@@ -16,7 +17,6 @@ use takt_log::{
 };
 use takt_model::{NodeId, TenantId, UnixNano};
 use takt_test_network::{Host, Link};
-use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use tempfile::TempDir;
 use tokio::time::Instant;
 use tonic::body::Body;

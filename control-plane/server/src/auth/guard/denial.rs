@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use prost::Message as _;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::{AccessState, Scope};
 use takt_domain::overrides::check_not_moved;
 use takt_model::TenantId;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::AuthGuard;

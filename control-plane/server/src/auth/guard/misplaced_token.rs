@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use prost_reflect::{DynamicMessage, Value};
+use takt_control_wire::methods::AdminMethod;
 use takt_domain::State;
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{MASK, TenantId, is_secret_override};
 use takt_policy::secret::{SECRET_PREFIX, TokenSecret};
-use takt_wire::methods::AdminMethod;
 use tonic::Status;
 
 use crate::auth::request_tenant::decode_request;

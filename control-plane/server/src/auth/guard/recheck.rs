@@ -11,10 +11,10 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use http::HeaderMap;
+use takt_control_wire::methods::AdminMethod;
 use takt_http::{Peer, RevocableBody};
 use takt_kit::{ApiError, ErrorCode};
 use takt_oidc::{KEYS_UNAVAILABLE, keys_unavailable_error};
-use takt_wire::methods::AdminMethod;
 
 use super::{AuthGuard, RequestAuditDetails, rule_for};
 use crate::auth::{Caller, PermissionVerb};

@@ -2,14 +2,14 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
+use takt_control_wire::methods::{AdminMethod, MethodRequest};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::rules::RuleType;
 use takt_domain::undo::{Obstacle, Reversal, Setting, Step, UndoError, Value};
 use takt_domain::{Event, State};
 use takt_kit::{ApiError, ErrorCode};
 use takt_log::AppliedBatch;
 use takt_model::{Limits, Revision, TenantId};
-use takt_wire::methods::{AdminMethod, MethodRequest};
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use super::{AuthGuard, RequestAuditDetails, rule_for};

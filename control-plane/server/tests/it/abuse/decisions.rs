@@ -1,7 +1,7 @@
 //! Sampling decisions depend on whole traces, so a caller who sees only some of a tenant's spans cannot read them.
 
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::bearer;

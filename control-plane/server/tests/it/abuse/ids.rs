@@ -1,8 +1,8 @@
 //! Tests of command IDs that are reused by another caller or for another command.
 
 use prost::Message as _;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::bearer;

@@ -1,12 +1,12 @@
 //! Tests that forged usage reports and ledger entries are rejected.
 
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::v1 as control;
 use takt_domain::ledger::MAX_AMOUNT;
 use takt_log::HistoryPage;
 use takt_model::{Revision, TenantId};
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::v1 as control;
 use tonic::Code;
 
 use super::node::{NOW, Node};

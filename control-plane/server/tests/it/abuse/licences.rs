@@ -5,10 +5,10 @@ use std::time::Duration;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::licences::TrustAnchors;
 use takt_domain::licences::trust::VerifyingKey;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::node::{NOW, Node};

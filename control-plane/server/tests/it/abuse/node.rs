@@ -13,6 +13,8 @@ use prost::Message as _;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, Value,
 };
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::access::Name;
 use takt_http::{CertificateNameRule, Peer};
 use takt_kit::{ManualClock, Tasks};
@@ -23,8 +25,6 @@ use takt_server::auth::{
 };
 use takt_server::{ControlServices, RecentTraffic, TrafficReader};
 use takt_views::Views;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 use tower::ServiceExt as _;
@@ -122,7 +122,7 @@ impl Node {
             corp,
             router: services.routes(&guard).into_axum_router(),
             tasks,
-            pool: DescriptorPool::decode(takt_wire::DESCRIPTORS).unwrap(),
+            pool: DescriptorPool::decode(takt_control_wire::DESCRIPTORS).unwrap(),
             _dir: dir,
         };
         for tenant in ["mine", "other"] {

@@ -1,8 +1,8 @@
 //! The scope `rules:write` gives access to the rules of its tenants, and to nothing else.
 
 use prost::Message as _;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Code;
 use wire::scope::Scope;
 

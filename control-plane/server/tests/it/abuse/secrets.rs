@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::OverrideLayer;
 use takt_server::auth::generate_secret;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::node::{Answer, Node};

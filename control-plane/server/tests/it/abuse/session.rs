@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::node::{Node, policy};

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use takt_control_wire::methods::AdminMethod as M;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1 as stored;
+use takt_control_wire::takt::control::v1 as control;
 use takt_domain::CommandId;
 use takt_domain::nodes::{Command, NodeInfo, NodeName, Role, Zone};
 use takt_log::Proposal;
-use takt_wire::methods::AdminMethod as M;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1 as stored;
-use takt_wire::takt::control::v1 as control;
 use uuid::Uuid;
 
 use super::node::{NOW, Node, policy};

@@ -7,12 +7,12 @@ use axum::response::Response;
 use futures::{StreamExt as _, future, stream};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::v1 as control;
+use takt_control_wire::takt::control::v1::subscribe_request::Said;
 use takt_model::attribute_rules::HASH_SECRET_FIELD;
 use takt_server::auth::MAX_REQUEST_BYTES;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::v1 as control;
-use takt_wire::takt::control::v1::subscribe_request::Said;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 

@@ -5,8 +5,8 @@ mod tokens;
 mod undo;
 
 use prost::Message;
-use takt_wire::methods::{AdminMethod, MethodRequest};
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::{AdminMethod, MethodRequest};
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::bearer;

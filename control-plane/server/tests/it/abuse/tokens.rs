@@ -7,9 +7,9 @@ use std::time::Duration;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Map, Value, json};
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_server::auth::{FetchError, IssuerClient};
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::node::{Answer, NOW, Node, frame};

@@ -1,8 +1,8 @@
 //! Tests what `ListTraffic` reveals about the installation.
 
 use prost::Message as _;
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
 
 use super::bearer;
 use super::node::{Node, policy};

@@ -1,10 +1,10 @@
 //! Tests that a mark in a proto is all that a new field or event needs during an upgrade.
 
+use takt_control_wire::levels::LevelMark;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::TenantStatus;
 use takt_domain::nodes::{self, NodeInfo, NodeName, Role, Zone};
 use takt_model::TenantId;
-use takt_wire::levels::LevelMark;
-use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use takt_control_wire::takt::admin::v1::log_service_client::LogServiceClient;
+use takt_control_wire::takt::admin::v1::{self as admin, Resource, row};
 use takt_model::Revision;
-use takt_wire::takt::admin::v1::log_service_client::LogServiceClient;
-use takt_wire::takt::admin::v1::{self as admin, Resource, row};
 use tonic::service::Routes;
 
 use super::fixture::{Fixture, create, refused, rename};

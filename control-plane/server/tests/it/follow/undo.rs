@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
+use takt_control_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
+use takt_control_wire::takt::admin::v1::scope::Scope;
 use takt_model::Revision;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
-use takt_wire::takt::admin::v1::resource_service_client::ResourceServiceClient;
-use takt_wire::takt::admin::v1::scope::Scope;
 use tonic::Status;
 
 use super::fixture::{Fixture, create, refused, rename};

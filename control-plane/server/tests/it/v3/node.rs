@@ -11,6 +11,9 @@ use http::Method;
 use prometheus_client::registry::Registry;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::access_policy_service_client::AccessPolicyServiceClient;
+use takt_control_wire::takt::admin::v1::audit_service_client::AuditServiceClient;
 use takt_domain::access::Name;
 use takt_domain::licences::TrustAnchors;
 use takt_domain::licences::trust::VerifyingKey;
@@ -23,9 +26,6 @@ use takt_server::auth::{
     AdminToken, AuthGuard, HttpIssuerClient, Settings, TokenSecret, generate_secret,
 };
 use takt_views::Views;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::access_policy_service_client::AccessPolicyServiceClient;
-use takt_wire::takt::admin::v1::audit_service_client::AuditServiceClient;
 use tokio::net::TcpListener;
 use tonic::Request;
 use tonic::service::Routes;

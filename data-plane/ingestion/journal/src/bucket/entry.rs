@@ -163,16 +163,19 @@ impl Entry {
     }
 
     /// Encodes the entry again, with the same header, checkpoints and offsets. `replace` returns a record's new body, or
-    /// `None` to keep it. Returns `None` if no body changes, or the entry is damaged.
-    #[must_use]
+    /// `None` to keep it. Returns `None` if no body changes.
+    ///
+    /// # Errors
+    /// Fails if the entry is damaged, or `replace` fails.
     pub fn with_replaced_bodies(
         mut self,
-        replace: impl Fn(&Record) -> Option<Bytes>,
-    ) -> Option<Bytes> {
-        let checkpoints = self.checkpoints()?;
+        replace: impl Fn(&Record) -> io::Result<Option<Bytes>>,
+    ) -> io::Result<Option<Bytes>> {
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the entry is damaged");
+        let checkpoints = self.checkpoints().ok_or_else(damaged)?;
         let (mut records, mut has_changed) = (Vec::new(), false);
-        for record in self.records()? {
-            let body = replace(&record);
+        for record in self.records().ok_or_else(damaged)? {
+            let body = replace(&record)?;
             has_changed |= body.is_some();
             records.push(NewRecord {
                 tenant: record.tenant,
@@ -181,7 +184,7 @@ impl Entry {
                 body: body.unwrap_or(record.body),
             });
         }
-        has_changed.then(|| encode(&mut self.header, &checkpoints, &records))
+        Ok(has_changed.then(|| encode(&mut self.header, &checkpoints, &records)))
     }
 }
 
@@ -271,9 +274,15 @@ mod tests {
         let mut expected = entry.records().unwrap();
         expected[0].body = "masked".into();
 
-        assert_eq!(entry.clone().with_replaced_bodies(|_| None), None);
-        let bytes = entry.with_replaced_bodies(|it| (it.body == "ada").then(|| "masked".into()));
-        let replaced = Entry::from_bytes(&bytes.unwrap()).unwrap();
+        assert_eq!(
+            entry.clone().with_replaced_bodies(|_| Ok(None)).unwrap(),
+            None
+        );
+        let unreadable = |_: &Record| Err(io::ErrorKind::InvalidData.into());
+        assert!(entry.clone().with_replaced_bodies(unreadable).is_err());
+        let bytes =
+            entry.with_replaced_bodies(|it| Ok((it.body == "ada").then(|| "masked".into())));
+        let replaced = Entry::from_bytes(&bytes.unwrap().unwrap()).unwrap();
         assert_eq!(replaced.records(), Some(expected));
     }
 }

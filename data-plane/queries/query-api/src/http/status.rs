@@ -197,13 +197,12 @@ fn append_limits_yaml(out: &mut String, tenant: &str, limits: &Limits, except: O
     }
 }
 
-/// Returns the limits as name-value pairs. Masks the `*_headers` settings, which may contain credentials, and the
+/// Returns the limits as name-value pairs. Masks the values of headers, which may contain credentials, and the
 /// patterns of attribute rules, which may contain personal data.
 fn redacted_limits(limits: &Limits) -> Vec<(&'static str, String)> {
     let hide = |(name, value): (&'static str, String)| match name {
         RULES_FIELD => (name, limits.attribute_rules.to_string_without_patterns()),
-        _ if name.ends_with("_headers") && value != "{}" => (name, "<secret>".to_owned()),
-        _ => (name, value),
+        _ => (name, takt_model::mask_override(name, &value)),
     };
     limits.entries().into_iter().map(hide).collect()
 }

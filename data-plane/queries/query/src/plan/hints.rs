@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use takt_traceql::{Hint, Query, Static};
+use takt_traceql::{Hint, HintName, Query, Static};
 
 /// Weights each span by the inverse of its sample rate.
-pub(crate) const EXTRAPOLATE: &str = "extrapolate";
+pub(crate) const EXTRAPOLATE: &str = HintName::Extrapolate.name();
 /// Reads the traces that sampling dropped instead of the kept ones.
-pub(crate) const DROPPED: &str = "dropped";
+pub(crate) const DROPPED: &str = HintName::Dropped.name();
 /// Includes the scope in the attribute keys of a search result. Tempo's format omits it.
-pub(crate) const SCOPED_KEYS: &str = "scoped_keys";
+pub(crate) const SCOPED_KEYS: &str = HintName::ScopedKeys.name();
 /// Makes `compare()` collect the counts that are needed to rank attributes by how much they differ.
 pub(crate) const RANKING: &str = "takt_ranking";
 /// Marks the query of a service report. The value is the start of the current period, in minutes since the Unix epoch.
@@ -34,9 +34,9 @@ const INTERNAL: [&str; 7] = [
     REPORT_TIMELINE,
 ];
 /// Evaluates a fraction of the traces and scales the counts up.
-const SAMPLE: &str = "sample";
+const SAMPLE: &str = HintName::Sample.name();
 /// Selects the buckets of quantiles and histograms.
-pub(crate) const PRECISE: &str = "precise";
+pub(crate) const PRECISE: &str = HintName::Precise.name();
 /// Maximum number of warnings about hints. They must fit into a response header.
 const MAX_WARNINGS: usize = 3;
 

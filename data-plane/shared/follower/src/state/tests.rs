@@ -108,6 +108,7 @@ fn a_tenant_has_its_overrides_over_the_defaults_over_the_base_in_whatever_order_
 fn the_view_has_the_time_of_the_latest_finished_redaction() {
     let job = |kind: &str, state: admin::JobState, since| {
         let job = admin::Job {
+            tenant: "a".to_owned(),
             kind: kind.to_owned(),
             state: state.into(),
             since,
@@ -139,6 +140,8 @@ fn the_view_has_the_time_of_the_latest_finished_redaction() {
     let mut state = held();
     state.apply(update(1, jobs)).unwrap();
     assert_eq!(state.view.redacted_at, UnixNano(7));
+    let times = Vec::from_iter(state.view.redacted_tenants.values().copied());
+    assert_eq!(times, [UnixNano(7)]);
 }
 
 #[test]

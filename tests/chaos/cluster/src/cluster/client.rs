@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use takt_wire::takt::admin::v1::audit_service_client::AuditServiceClient;
-use takt_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
-use takt_wire::takt::admin::v1::job_service_client::JobServiceClient;
-use takt_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
-use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
-use takt_wire::takt::admin::v1::status_service_client::StatusServiceClient;
-use takt_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
-use takt_wire::takt::control::v1::usage_service_client::UsageServiceClient;
-use takt_wire::takt::control::v1::worker_service_client::WorkerServiceClient;
+use takt_control_wire::takt::admin::v1::audit_service_client::AuditServiceClient;
+use takt_control_wire::takt::admin::v1::cluster_service_client::ClusterServiceClient;
+use takt_control_wire::takt::admin::v1::job_service_client::JobServiceClient;
+use takt_control_wire::takt::admin::v1::ledger_service_client::LedgerServiceClient;
+use takt_control_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
+use takt_control_wire::takt::admin::v1::status_service_client::StatusServiceClient;
+use takt_control_wire::takt::admin::v1::tenant_service_client::TenantServiceClient;
+use takt_control_wire::takt::control::v1::usage_service_client::UsageServiceClient;
+use takt_control_wire::takt::control::v1::worker_service_client::WorkerServiceClient;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;

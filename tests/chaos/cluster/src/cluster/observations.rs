@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{bail, ensure};
 use parking_lot::Mutex;
-use takt_wire::takt::admin::v1::{AuditEntry, GetStatusResponse};
+use takt_control_wire::takt::admin::v1::{AuditEntry, GetStatusResponse};
 use uuid::Uuid;
 
 /// A committed decision, as a node's audit log shows it.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_testkit::eventually;
-use takt_wire::takt::admin::v1 as wire;
 use tokio::time::{Instant, timeout};
 
 use super::workload::WorkloadClient;

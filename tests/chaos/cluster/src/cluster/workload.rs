@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::control::log::v1 as log;
-use takt_wire::takt::control::v1 as node;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::control::log::v1 as log;
+use takt_control_wire::takt::control::v1 as node;
 use tonic::{Response, Status};
 use uuid::Uuid;
 

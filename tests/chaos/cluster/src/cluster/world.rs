@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
+use takt_control_wire::takt::admin::v1 as wire;
 use takt_kit::{Clock as _, SystemClock};
 use takt_testkit::eventually;
-use takt_wire::takt::admin::v1 as wire;
 use tokio::time::{Instant, sleep};
 
 use super::client::NodeClient;

@@ -2,13 +2,13 @@
 
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
+use takt_control_stored::{AlwaysSampleRule, PolicyRule, PolicyStage, TraceFlagsRule};
 use takt_domain::decisions::{
     self, DecisionFileId, DecisionFileMeta, OffsetRange, SamplingOutcomeCounts, TraceIdSetEncoding,
 };
 use takt_domain::policies::{self, DesiredPolicy, PolicyRef, Rule, Spec};
 use takt_domain::{Command, State};
 use takt_model::{NodeId, Revision, TimeRange, UnixNano};
-use takt_stored::{AlwaysSampleRule, PolicyRule, PolicyStage, TraceFlagsRule};
 use uuid::Uuid;
 
 use super::tenants::{random_if_match, random_tenant_id};

@@ -1,15 +1,15 @@
 //! Tests of the validation of a single sampling policy.
 
-use takt_domain::policies::{FieldError, Rule, Spec, check};
-use takt_stored::adaptive_rule::Algorithm;
-use takt_stored::match_action::Action;
-use takt_stored::match_condition::Condition;
-use takt_stored::{
+use takt_control_stored::adaptive_rule::Algorithm;
+use takt_control_stored::match_action::Action;
+use takt_control_stored::match_condition::Condition;
+use takt_control_stored::{
     AdaptiveRule, CompositePart, CompositeRule, DeterministicRate, FirstMatchRule, MatchAction,
     MatchCase, MatchCompare, MatchCondition, MatchDatatype as Datatype, MatchOperator as Operator,
     MatchPass, MatchScope, NumericAttributeRule, OttlConditionRule, PolicyStage, SpanCountRule,
     StringAttributeRule, TraceqlRule, WeekWindow, WindowedThroughputRate,
 };
+use takt_domain::policies::{FieldError, Rule, Spec, check};
 
 use super::{
     ALWAYS, FLAGS, always, and, create, drop_all, limited, longer, message, not, per_second,

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use takt_domain::policies::{DesiredPolicy, Policies, PolicyId, Rule, Spec, check, lint};
-use takt_domain::{Command, State};
-use takt_model::UnixNano;
-use takt_stored::{
+use takt_control_stored::{
     AndRule, BooleanAttributeRule, CompositePart, CompositeRule, DropRule, NumericAttributeRule,
     PolicyRule, ProbabilisticRule, SpanCountRule, SpanStatus, StatusCodeRule, StringAttributeRule,
 };
+use takt_domain::policies::{DesiredPolicy, Policies, PolicyId, Rule, Spec, check, lint};
+use takt_domain::{Command, State};
+use takt_model::UnixNano;
 
 use super::{
     ALWAYS, and, drop_all, id, longer, message, not, per_second, replace, spec as spec_of, tenant,

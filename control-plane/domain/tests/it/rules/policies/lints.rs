@@ -1,11 +1,11 @@
 //! Tests of the warnings that `lint` reports for a set of sampling policies.
 
-use takt_domain::policies::{FindingKind, Rule, Spec, lint};
-use takt_model::UnixNano;
-use takt_stored::{
+use takt_control_stored::{
     BooleanAttributeRule, NumericAttributeRule, PolicyStage, ProbabilisticRule, SpanCountRule,
     SpanStatus, StatusCodeRule, StringAttributeRule, WeekWindow,
 };
+use takt_domain::policies::{FindingKind, Rule, Spec, lint};
+use takt_model::UnixNano;
 
 use super::{
     SECOND, always, and, drop_all, limited, longer, not, percent, share, slow, spec as rule,
@@ -256,7 +256,7 @@ fn broad_and_mistaken_policies_are_pointed_out() {
 fn what_nobody_carries_out_is_said_with_what_follows_from_it() {
     let outside = rule(
         "p",
-        Rule::Extension(takt_stored::ExtensionRule {
+        Rule::Extension(takt_control_stored::ExtensionRule {
             name: "mine".into(),
             ..Default::default()
         }),

@@ -1,10 +1,10 @@
 //! Tests the overrides and attribute rules that a team lead may change.
 
 use prost::Message as _;
+use takt_control_wire::methods::AdminMethod;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::scope::Scope;
 use takt_model::attribute_rules::{HASH_SECRET_FIELD, RULES_FIELD};
-use takt_wire::methods::AdminMethod;
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::scope::Scope;
 use tonic::Code;
 
 use super::{assert_rejected, bearer, call, policy, start_with_lead};

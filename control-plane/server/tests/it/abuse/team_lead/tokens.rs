@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
-use takt_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1 as wire;
 use tonic::Code;
 
 use super::{LEAD_SCOPES, assert_rejected, call, start_with_lead};

@@ -1,7 +1,7 @@
 //! Tests that an undo needs the rights of the reverse change, and what a lead's history shows.
 
-use takt_wire::takt::admin::v1 as wire;
-use takt_wire::takt::admin::v1::scope::Scope;
+use takt_control_wire::takt::admin::v1 as wire;
+use takt_control_wire::takt::admin::v1::scope::Scope;
 use tonic::Code;
 
 use super::overrides::set;
@@ -14,7 +14,7 @@ const LIMIT: (&str, &str) = ("ingestion.rate_limit_bytes", "1GB");
 async fn change(
     node: &Node,
     token: &str,
-    request: &impl takt_wire::methods::MethodRequest,
+    request: &impl takt_control_wire::methods::MethodRequest,
 ) -> wire::UndoChangeRequest {
     let answer = call(node, token, request).await;
     assert_eq!(answer.code, Code::Ok, "{answer:?}");

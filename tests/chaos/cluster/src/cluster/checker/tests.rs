@@ -1,7 +1,7 @@
 //! Tests that the checker detects each kind of violation.
 
-use takt_wire::takt::admin::v1::AuditEntry;
-use takt_wire::takt::control::log::v1::Event;
+use takt_control_wire::takt::admin::v1::AuditEntry;
+use takt_control_wire::takt::control::log::v1::Event;
 
 use super::super::observations::Observations;
 use super::*;

@@ -1,4 +1,4 @@
-use takt_wire::takt::control::log::v1::Event;
+use takt_control_wire::takt::control::log::v1::Event;
 
 use super::*;
 
