@@ -38,7 +38,7 @@ export type ResponseMetadata = {
 };
 
 /** Request options. A `body` makes a POST: bytes as protobuf, `URLSearchParams` as a form, and the rest as JSON. */
-type RequestOptions = { accept?: string; body?: unknown; signal?: AbortSignal };
+type RequestOptions = { accept?: string; body?: unknown; method?: "DELETE"; signal?: AbortSignal };
 
 /** Returns the headers with the user's token for the query API, and with the tenant. */
 export function authHeaders(tenant: string | undefined): Record<string, string> {
@@ -51,7 +51,7 @@ export async function queryApi<T>(
   path: string,
   params: Record<string, string | number | undefined> = {},
   tenant?: string,
-  { accept = "application/json", body, signal }: RequestOptions = {},
+  { accept = "application/json", body, method, signal }: RequestOptions = {},
 ): Promise<T & ResponseMetadata> {
   const query = new URLSearchParams(
     Object.entries(params).flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]])),
@@ -66,6 +66,7 @@ export async function queryApi<T>(
     // Prevents the browser's own password prompt when the server rejects the request.
     credentials: "omit",
     ...(signal && { signal }),
+    ...(method && { method }),
     ...(body !== undefined && { method: "POST", body: isEncoded ? (body as BodyInit) : JSON.stringify(body) }),
   }).catch((error: unknown) => {
     throw error instanceof TypeError ? new UnreachableError() : error;

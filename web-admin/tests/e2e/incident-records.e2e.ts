@@ -90,7 +90,7 @@ test("a real record opens from its alert, survives a restart, and ends when it i
   await page.goto(`${takt.console}incidents?q=${encodeURIComponent('{ name != "none" }')}`);
   await list(page, "Incidents").getByRole("link").click();
   await expect(main).toContainText(id);
-  await expect(main).toContainText("covers all environments and ignores filters");
+  await expect(main).toContainText("This page ignores filters");
   await review(page, "incident-filtered");
 
   await page.goto("about:blank");
@@ -105,6 +105,12 @@ test("a real record opens from its alert, survives a restart, and ends when it i
   await expect.poll(alerts).toEqual([]);
   await backToList(page);
   await expect(list(page, "Incidents").getByRole("link")).toContainText("Accepted as normal");
+
+  await list(page, "Incidents").getByRole("link").click();
+  await main.getByRole("button", { name: "Undo acceptance" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Undo acceptance" }).click();
+  await expect(acceptButton(page)).toBeVisible();
+  await expect.poll(alerts).toHaveLength(1);
 
   await page.goto(`${takt.console}incidents?id=${ID}`);
   await expect(main).toContainText("Incident not found.");

@@ -21,7 +21,11 @@ type Props = { alert: FiringAlert; tenant: string | undefined };
 export function AlertDetails({ alert, tenant }: Props) {
   const { incident, search, report, error } = useAlertIncident(alert, tenant);
   const absence = report ? (
-    <NoResults isMinor title="No incident overlaps this alert." searched={searchedByReport(search)} />
+    <NoResults
+      isMinor
+      title="No incident overlaps this alert in a service that it names."
+      searched={searchedByReport(search)}
+    />
   ) : (
     "Looking for incidents…"
   );

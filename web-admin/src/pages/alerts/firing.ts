@@ -29,6 +29,13 @@ const CHART_MARGIN = 1800;
 /** A rule evaluates the recent past, so its alert can begin this many seconds after the end of an incident. */
 const ALERT_DELAY = 600;
 const SUBJECT_LABELS = ["resource_service_name", "service", "cause"];
+const ENVIRONMENT_LABELS = [
+  "deployment_environment",
+  "resource_deployment_environment",
+  "resource_deployment_environment_name",
+];
+/** Matches the value of a condition such as `resource.service.name = "cart"`, but not of one with `!=`. */
+const REQUIRED_VALUE = /[^!<>]=\s*"([^"]*)"/g;
 
 const describeLabels = (labels: Texts) =>
   Object.entries(labels)
@@ -73,12 +80,27 @@ export function incidentScope({ activeAt }: FiringAlert, tenant: string | undefi
   return { tenant, environment: ALL_ENVIRONMENTS, since };
 }
 
-/** Returns the incident that overlaps an alert. If the alert's labels name a service or a cause, the incident must have it. */
-export function overlappingIncident(alert: Pick<FiringAlert, "activeAt" | "labels">, incidents: readonly Incident[]) {
-  const overlapping = incidents.filter(({ end }) => end === undefined || end >= alert.activeAt - ALERT_DELAY);
-  const named = SUBJECT_LABELS.flatMap((label) => alert.labels[label] ?? []);
-  const related = overlapping.filter((incident) => named.length === 0 || involves(incident, named));
-  return nearestIncident(related, alert.activeAt, Object.values(alert.labels));
+type AlertSubject = Pick<FiringAlert, "activeAt" | "labels"> & { query?: string | undefined };
+
+/** Returns the names that an alert is about: the services or causes in its labels, or else all values in its labels and query. */
+function namesIn({ labels, query = "" }: AlertSubject) {
+  const subjects = SUBJECT_LABELS.flatMap((label) => labels[label] ?? []);
+  if (subjects.length > 0) return subjects;
+  const required = [...query.matchAll(REQUIRED_VALUE)].flatMap(([, value]) => value ?? []);
+  return [...Object.values(labels), ...required];
+}
+
+/** Returns the incident that overlaps an alert, is in its environment, and has a service or a cause that it names. */
+export function overlappingIncident(alert: AlertSubject, incidents: readonly Incident[]) {
+  const names = namesIn(alert);
+  const environment = ENVIRONMENT_LABELS.map((label) => alert.labels[label]).find(Boolean);
+  const related = incidents.filter(
+    (incident) =>
+      (incident.end === undefined || incident.end >= alert.activeAt - ALERT_DELAY) &&
+      (!environment || !incident.environment || incident.environment === environment) &&
+      involves(incident, names),
+  );
+  return nearestIncident(related, alert.activeAt);
 }
 
 /** Whether an alert reports one of `incidents`. A list that was computed on request has no IDs to compare. */

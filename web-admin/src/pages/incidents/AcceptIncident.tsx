@@ -9,14 +9,35 @@ import { Button } from "../../ui/controls";
 import { Dialog } from "../../ui/Dialog";
 import { ErrorMessage } from "../../ui/ErrorMessage";
 import { missingAcceptPermission } from "./records";
-import { acceptIncident, reloadIncidents } from "./useRecord";
+import { acceptIncident, reloadIncidents, undoAcceptance } from "./useRecord";
 
-const TITLE = "Accept this incident as normal";
+type Action = {
+  label: string;
+  title: string;
+  effect: string;
+  send: (id: string, tenant: string | undefined) => Promise<unknown>;
+};
+
+const ACCEPT: Action = {
+  label: "Accept as normal",
+  title: "Accept this incident as normal",
+  effect:
+    "Takt will treat the current symptoms as the new normal. This ends the incident and resolves its alert, although the symptoms continue. If they become much worse, Takt opens a new incident.",
+  send: acceptIncident,
+};
+
+const UNDO: Action = {
+  label: "Undo acceptance",
+  title: "Undo the acceptance of this incident",
+  effect: "The incident will be open again, and its alert will fire, until the symptoms recover.",
+  send: undoAcceptance,
+};
 
 type Props = { id: string; tenant: string | undefined };
 
-/** Ends an ongoing incident after a confirmation. */
-export function AcceptIncidentButton({ id, tenant }: Props) {
+/** Accepts an ongoing incident, or undoes its acceptance, after a confirmation. */
+export function AcceptanceButton({ id, tenant, isAccepted }: Props & { isAccepted: boolean }) {
+  const action = isAccepted ? UNDO : ACCEPT;
   const { data: who } = useQuery(SessionService.method.whoAmI, {});
   const traceTenant = useTraceTenant(tenant);
   // `who` describes the sign-in token. If the query API gets another token or none, only its response can tell.
@@ -24,17 +45,20 @@ export function AcceptIncidentButton({ id, tenant }: Props) {
   const disabledReason = who && isSameToken ? missingAcceptPermission(who, traceTenant) : undefined;
   return (
     <DisabledReasonContext value={() => disabledReason}>
-      <ActionButton form={(close) => <AcceptDialog id={id} tenant={tenant} onClose={close} />}>
-        Accept as normal
+      <ActionButton
+        key={action.label}
+        form={(close) => <AcceptanceDialog id={id} tenant={tenant} action={action} onClose={close} />}
+      >
+        {action.label}
       </ActionButton>
     </DisabledReasonContext>
   );
 }
 
-function AcceptDialog({ id, tenant, onClose }: Props & { onClose: () => void }) {
+function AcceptanceDialog({ id, tenant, action, onClose }: Props & { action: Action; onClose: () => void }) {
   const queries = useQueryClient();
   const { mutate, error, isPending } = useMutation({
-    mutationFn: () => acceptIncident(id, tenant),
+    mutationFn: () => action.send(id, tenant),
     onSuccess: async () => {
       await reloadIncidents(queries);
       onClose();
@@ -48,12 +72,9 @@ function AcceptDialog({ id, tenant, onClose }: Props & { onClose: () => void }) 
     onClose();
   };
   return (
-    <Dialog label={TITLE} onClose={close} onSubmit={() => mutate()}>
-      <h2>{TITLE}</h2>
-      <p>
-        Takt will treat the current symptoms as the new normal. This ends the incident and resolves its alert, although
-        the symptoms continue. You cannot undo this.
-      </p>
+    <Dialog label={action.title} onClose={close} onSubmit={() => mutate()}>
+      <h2>{action.title}</h2>
+      <p>{action.effect}</p>
       {error && <ErrorMessage error={error} />}
       {status === 403 && (
         <p>
@@ -64,7 +85,7 @@ function AcceptDialog({ id, tenant, onClose }: Props & { onClose: () => void }) 
       <footer>
         <Button onClick={close}>Cancel</Button>
         <Button main type="submit" disabled={isPending || isOutdated}>
-          Accept as normal
+          {action.label}
         </Button>
       </footer>
     </Dialog>

@@ -10,7 +10,7 @@ import { NodeLink } from "../services/NodeLink";
 import services from "../services/Services.module.css";
 import { CopyLinkButton } from "../traces/CopyLinkButton";
 import type { TracesSearch } from "../traces/range";
-import { AcceptIncidentButton } from "./AcceptIncident";
+import { AcceptanceButton } from "./AcceptIncident";
 import { CausesSection } from "./Causes";
 import { describeSymptomCoverage } from "./coverage";
 import { describeHarm } from "./harm";
@@ -54,6 +54,7 @@ export function IncidentDetails({ incident, report, search }: DetailsProps) {
           <p>
             {formatPeriodInZone(incident.start, incident.end, zone)}. {describeSymptomCoverage(incident.symptoms[0])}
           </p>
+          {incident.environment && <p>Environment: {incident.environment}</p>}
           {harm && (
             <p>
               <b>{harm}</b> beyond the usual numbers, counted in the affected services closest to the users.
@@ -72,7 +73,9 @@ export function IncidentDetails({ incident, report, search }: DetailsProps) {
               </Link>
             </nav>
           )}
-          {id && canBeAccepted(incident) && <AcceptIncidentButton key={id} id={id} tenant={search.tenant} />}
+          {id && (accepted || canBeAccepted(incident)) && (
+            <AcceptanceButton key={id} id={id} tenant={search.tenant} isAccepted={accepted !== undefined} />
+          )}
         </div>
       </div>
       <SymptomChart incident={incident} stepSeconds={report.stepSeconds} search={search} />

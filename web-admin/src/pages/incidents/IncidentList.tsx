@@ -56,6 +56,7 @@ export function IncidentSummary({ incident }: { incident: Incident }) {
         <TextWithCode>{incident.summary}</TextWithCode>
       </b>{" "}
       <span>
+        {incident.environment && `${incident.environment} · `}
         {harm && `${harm} · `}
         {formatPeriodInZone(incident.start, incident.end, zone)}
         {incident.accepted && ` · ${describeAcceptance(incident.accepted, zone)}`}

@@ -24,7 +24,7 @@ export function IncidentRecordPage({ id, search }: { id: string; search: TracesS
   if (error instanceof QueryApiError && error.needsTenant)
     return <TenantPicker onChoose={(tenant) => update({ tenant })} />;
   const incident = report?.incidents[0];
-  const { q, environment } = reportFilter(search);
+  const { q } = reportFilter(search);
   return (
     <div className={page.page}>
       <header className={page.head}>
@@ -40,9 +40,9 @@ export function IncidentRecordPage({ id, search }: { id: string; search: TracesS
       <ReportMessage of={report} className={page.remark} />
       {incident ? (
         <SectionList>
-          {(q || environment) && (
+          {q && (
             <p role="status" className={page.faint}>
-              This page covers all environments and ignores filters, so its figures can differ from those in the list.
+              This page ignores filters, so its figures can differ from those in the list.
             </p>
           )}
           {hasOldFigures(incident, report, Date.now() / 1000) && (

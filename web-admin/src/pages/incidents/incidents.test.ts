@@ -43,6 +43,23 @@ test("an alert is not linked to an incident that was over long before it, or is 
   expect(overlappingIncident(alert, [over, ongoing])).toBe(ongoing);
 });
 
+test("an alert without a service label is linked only to an incident of a service in its query", () => {
+  const [cart, checkout] = [incident("cart", 9000), incident("checkout", 8000)];
+  const find = (query: string) => overlappingIncident({ activeAt: 9000, labels: {}, query }, [cart, checkout]);
+  expect(find('{ resource.service.name = "checkout" } | rate()')).toBe(checkout);
+  expect(find('{ resource.service.name = "mailer" } | rate()')).toBeUndefined();
+  expect(find('{ resource.service.name != "cart" } | rate()')).toBeUndefined();
+  expect(find("{ status = error } | rate()")).toBeUndefined();
+});
+
+test("an alert is not linked to an incident in another environment", () => {
+  const alert = { activeAt: 9000, labels: { service: "cart", deployment_environment: "production" } };
+  const production = { ...incident("cart", 8000), environment: "production" };
+  expect(overlappingIncident(alert, [{ ...incident("cart", 9000), environment: "staging" }, production])).toBe(
+    production,
+  );
+});
+
 test("a notification's link does not select a revision", () => {
   expect(fromNotificationSearch({ tenant: "shop", start: 100, end: 900, at: 600 })).toEqual({
     tenant: "shop",

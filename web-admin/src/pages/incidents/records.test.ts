@@ -52,6 +52,8 @@ test("the links of a record cover its chart, in all environments", () => {
     minorChanges: [],
   };
   expect(recordScope(report, "shop")).toEqual({ tenant: "shop", environment: "*", from: 7200, to: 9600 });
+  const inStaging = { ...report, incidents: [incident({ environment: "staging" })] };
+  expect(recordScope(inStaging, "shop").environment).toBe("staging");
 });
 
 test("an incident that ends at its start is withdrawn and did no harm", () => {

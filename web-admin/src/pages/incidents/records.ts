@@ -29,9 +29,9 @@ export const hasOldFigures = ({ end }: Incident, report: IncidentReport, now: nu
 export const describeAcceptance = ({ by, at }: Acceptance, zone: TimeZone, now?: number) =>
   `Accepted as normal by ${by} at ${formatMinuteInZone(at, zone, now)} ${zoneName(zone)}`;
 
-/** Returns the scope for the charts and links of a record, which covers all environments and has no filter. */
-export const recordScope = ({ start, end }: IncidentReport, tenant: string | undefined): TracesSearch =>
-  readTracesSearch({ tenant, environment: ALL_ENVIRONMENTS, from: start, to: end });
+/** Returns the scope for the charts and links of a record, which has its environment and no filter. */
+export const recordScope = ({ start, end, incidents }: IncidentReport, tenant: string | undefined): TracesSearch =>
+  readTracesSearch({ tenant, environment: incidents[0]?.environment ?? ALL_ENVIRONMENTS, from: start, to: end });
 
 /** Returns the path and query of a record's page. They do not depend on the reader's time range. */
 export const permanentPath = (id: string, tenant: string | undefined) =>

@@ -33,6 +33,8 @@ export type Incident = {
   /** The ID of the record. Minor changes have none, and incidents that are computed on request may have none. */
   id?: string;
   accepted?: Acceptance;
+  /** Absent if the affected services name no environment. */
+  environment?: string;
   start: number;
   end?: number;
   baselineStart: number;

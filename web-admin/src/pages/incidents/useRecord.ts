@@ -25,6 +25,9 @@ export const acceptIncident = (id: string, tenant: string | undefined) =>
     body: new Uint8Array(),
   });
 
+export const undoAcceptance = (id: string, tenant: string | undefined) =>
+  queryApi<{ id: string }>(`incidents/accept/${encodeURIComponent(id)}`, {}, tenant, { method: "DELETE" });
+
 /** Reloads all records, lists of incidents and alerts. */
 export const reloadIncidents = (queries: QueryClient) =>
   Promise.all([QUERY_KEY, ["alerts"]].map((queryKey) => queries.invalidateQueries({ queryKey })));
