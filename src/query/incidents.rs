@@ -72,6 +72,8 @@ fn render_incident(incident: &Value, screen: &TerminalScreen) -> String {
         },
     ];
     lines.extend(incident["id"].as_str().map(|id| format!("  ID       {id}")));
+    let environment = incident["environment"].as_str();
+    lines.extend(environment.map(|name| format!("  In       {name}")));
     if let Some(person) = incident["accepted"]["by"].as_str() {
         lines.push(format!("  Accepted as normal by {person}"));
     }
@@ -108,7 +110,7 @@ mod tests {
         });
         let report = json!({"minorChanges": [{"summary": "db is slower."}], "incidents": [
             {"start": 60, "failedRequests": 31, "delayedRequests": 0, "summary": "web fails.", "symptoms": [{"summary": "web fails 12 %"}], "causes": [cause]},
-            {"id": "19700101-0000-0a1b2c", "accepted": {"by": "oncall", "at": 120}, "start": 0, "end": 120, "summary": "cart is slow, with no clear cause.", "causes": []},
+            {"id": "19700101-0000-0a1b2c", "environment": "staging", "accepted": {"by": "oncall", "at": 120}, "start": 0, "end": 120, "summary": "cart is slow, with no clear cause.", "causes": []},
         ]});
         let expected = "\
 web fails.
@@ -122,6 +124,7 @@ web fails.
 cart is slow, with no clear cause.
   Time     1970-01-01T00:00:00Z to 1970-01-01T00:02:00Z
   ID       19700101-0000-0a1b2c
+  In       staging
   Accepted as normal by oncall
 
 Minor changes:

@@ -8,6 +8,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use takt_follower::Role;
 use takt_incidents::{Frontends, IncidentMemory, Incidents, OwnerRequest, OwnerResponse};
+use takt_kit::Problems;
 use takt_lifecycle::inventory;
 use takt_model::TenantId;
 use takt_peers::{LocalOrPeer, Peers};
@@ -45,7 +46,12 @@ impl ServerBuilder<'_> {
         storage.holders.register(&inventory::INCIDENTS, memory);
 
         if settings.is_enabled && self.settings.target.has(ProcessRole::QueryFrontend) {
-            let detection = detect_periodically(incidents.clone(), traffic, settings.interval);
+            let detection = detect_periodically(
+                incidents.clone(),
+                traffic,
+                self.problems.clone(),
+                settings.interval,
+            );
             // This stage stops first, so that no round mistakes a shutdown for missing spans.
             self.stages
                 .receive
@@ -56,7 +62,12 @@ impl ServerBuilder<'_> {
     }
 }
 
-async fn detect_periodically(incidents: Incidents, traffic: TrafficSource, period: Duration) {
+async fn detect_periodically(
+    incidents: Incidents,
+    traffic: TrafficSource,
+    problems: Problems,
+    period: Duration,
+) {
     let mut ticks = interval_at(Instant::now() + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -65,6 +76,7 @@ async fn detect_periodically(incidents: Incidents, traffic: TrafficSource, perio
         let active = tenants.filter(|(_, traffic)| traffic.spans_per_second > 0.0);
         let active = active.map(|(tenant, _)| tenant).collect();
         incidents.examine_tenants(&active).await;
+        problems.set("incident_detection", incidents.problem());
     }
 }
 
@@ -101,9 +113,10 @@ impl Frontends for ClusterFrontends {
         };
         let within = match request {
             OwnerRequest::Snapshot => SNAPSHOT_TIMEOUT,
-            OwnerRequest::Accept { .. } | OwnerRequest::Remove(_) | OwnerRequest::Forget => {
-                CHANGE_TIMEOUT
-            }
+            OwnerRequest::Accept { .. }
+            | OwnerRequest::UndoAcceptance { .. }
+            | OwnerRequest::Remove(_)
+            | OwnerRequest::Forget => CHANGE_TIMEOUT,
         };
 
         let call = async {

@@ -122,7 +122,7 @@ fn qualified_service(symptom: &Symptom) -> String {
 /// Returns the labels with which an incident's alert first fires. The ruler keeps them afterwards.
 fn labels(incident: &Incident) -> Vec<(String, String)> {
     let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    match (incident.causes.first(), incident.symptoms.first()) {
+    let mut labels = match (incident.causes.first(), incident.symptoms.first()) {
         (Some(cause), _) => {
             let kind = serde_json::json!(cause.kind);
             vec![
@@ -136,7 +136,9 @@ fn labels(incident: &Incident) -> Vec<(String, String)> {
             label("service_namespace", &symptom.namespace),
         ],
         (None, None) => Vec::new(),
-    }
+    };
+    labels.push(label("deployment_environment", &incident.environment));
+    labels
 }
 
 #[cfg(test)]
@@ -170,6 +172,7 @@ mod tests {
         Incident {
             id: None,
             accepted: None,
+            environment: String::new(),
             start,
             end,
             baseline_start: 0,
@@ -196,6 +199,10 @@ mod tests {
                 incident(9000, None, Some("orders")),
                 incident(9300, None, Some("orders")),
                 incident(9300, None, None),
+                Incident {
+                    environment: "staging".to_owned(),
+                    ..incident(9300, None, Some("orders"))
+                },
                 incident(7200, Some(7800), Some("users")),
             ],
             minor_changes: Vec::new(),
@@ -214,6 +221,7 @@ mod tests {
             [
                 r#"{cause="orders", cause_kind="database"}"#,
                 r#"{service="checkout", service_namespace="shop"}"#,
+                r#"{cause="orders", cause_kind="database", deployment_environment="staging"}"#,
             ]
         );
         assert_eq!(samples[0].value, 600.0);

@@ -161,7 +161,7 @@ impl HarmLimit {
     /// Returns the highest fraction of bad outcomes that does no harm.
     pub(crate) fn tolerated_fraction(self, baseline: Baseline) -> f64 {
         let usual = baseline.outcomes.bad_fraction();
-        (self.min_growth * usual).max(usual + self.min_added_fraction)
+        grown_fraction(usual, self.min_growth).max(usual + self.min_added_fraction)
     }
 
     /// Assesses the steps of a change. It is serious if its worst consecutive steps are.
@@ -183,6 +183,12 @@ impl HarmLimit {
             tolerance: None,
         }
     }
+}
+
+/// Returns the fraction of bad outcomes that is worse than `usual` by `factor`. A high fraction
+/// cannot grow that much, so it is enough that the good outcomes fall by that factor.
+pub(crate) fn grown_fraction(usual: f64, factor: f64) -> f64 {
+    (factor * usual).min(1.0 - (1.0 - usual) / factor)
 }
 
 /// Returns the consecutive steps with the most bad outcomes beyond the fraction `tolerated`.

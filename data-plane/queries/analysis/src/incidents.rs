@@ -1,6 +1,6 @@
 //! Finds incidents: changes that harm requests, their start and their causes (ADR 115).
 //!
-//! 1. [`symptoms`] tests the series of a timeline for [`changes`], and [`seriousness`] measures
+//! 1. [`symptoms`] tests the series of each environment's timeline for [`changes`], and [`seriousness`] measures
 //!    their harm. [`groups`] merges the symptoms of one fault, which become [`episodes`].
 //! 2. For each episode, [`anomalies`] compares traces from before and during it, and [`suspects`]
 //!    finds the parts of the system in which the unusual measurements are. [`causes`] chooses among
@@ -26,6 +26,7 @@ mod explain;
 mod explained;
 mod graph;
 mod groups;
+mod harmed_requests;
 mod overload;
 mod rates;
 mod recorded_report;
@@ -44,7 +45,6 @@ mod text;
 mod unrecorded;
 
 use takt_model::TenantId;
-use takt_query::scan::ReportContent;
 use takt_query::{QueryError, QueryResponse, RequestContext};
 
 pub use self::detector::{Findings, IncidentDetector};
@@ -56,9 +56,10 @@ pub use self::report::{
     Acceptance, AffectedEndpoint, Cause, CauseDetails, CauseKind, Condition, Incident,
     IncidentReport, Symptom, SymptomChart, SymptomKind,
 };
+use self::symptoms::find_symptoms;
 pub use self::unrecorded::continue_unrecorded;
 use crate::status_and_message;
-use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
+use crate::timeline::{TimelineCounts, TimelineRequest, analyze_environments};
 
 /// The time before the requested range in which an incident can have begun.
 const HISTORY_MINUTES: u32 = 240;
@@ -82,14 +83,13 @@ pub async fn find_incidents(
     minor_changes: MinorChanges,
 ) -> Result<QueryResponse<IncidentReport>, QueryError> {
     let selection = request.selection.clone();
-    let detect = move |timeline: &Timeline<'_>| {
-        let callees = timeline.calls.keys().map(|it| &it.1);
-        let mut nodes = timeline.requests.keys().chain(callees);
-        let is_known = nodes.any(|it| selection.includes(it.service_name()));
-        (timeline.steps, find_episodes(timeline), is_known)
+    let detect = move |counts: &TimelineCounts<'_>| {
+        let is_known = counts
+            .callees_and_services()
+            .any(|it| selection.includes(it.service_name()));
+        (counts.steps, find_episodes(counts, find_symptoms), is_known)
     };
-    let content = ReportContent::Timeline;
-    let analysis = analyze_timeline(context, tenants, request, content, HISTORY_MINUTES, detect);
+    let analysis = analyze_environments(context, tenants, request, HISTORY_MINUTES, detect);
     let detected = Box::pin(analysis).await?;
     let (steps, episodes, is_service_known) = detected.message;
     let is_detection_complete = detected.partial_reasons.is_empty();

@@ -57,6 +57,7 @@ pub async fn service_report(
         end: periods.end,
         step: periods.step,
         content: ReportContent::Totals,
+        crowded_services: &[],
     };
     // The filter can exclude the spans that show which service an address belongs to. This count ends before the next
     // one starts, so that the two do not compete for memory.

@@ -1,22 +1,21 @@
 //! The *timeline*: a time series for each service, endpoint, call, queue and error group (ADR 115).
 
+mod counts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use takt_engine::{GroupStepValues, PartialMetrics};
-use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_model::{TimeRange, UnixNano};
+use takt_query::InvalidRequest;
 use takt_query::scan::{
-    CELLS_PER_SLOT, FIRST_TALLY, ReportContent, STORED_COUNT, ServiceMapNodeId, ServiceReportKey,
-    ServiceReportQuery, ServiceSelection, count_spans_by_service,
+    CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNodeId, ServiceSelection,
 };
-use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext};
 use takt_trace::rollup::{FINE_PER_COARSE, TALLIES, fine_bucket_duration};
-use takt_trace::services::ErrorDescription;
 use takt_trace::span_groups::MINUTE;
 
+pub(crate) use self::counts::{TimelineCounts, analyze_environments, analyze_timeline};
 use crate::health_checks::is_health_check;
-use crate::services::edges::{CallEdgeBuilder, EdgeKey};
-use crate::services::report::{OTHER_VERSION, UNCOUNTABLE};
+use crate::services::edges::EdgeKey;
 use crate::services::stats::SparseCounts;
 
 /// Minimum number of steps that a timeline covers before the requested range.
@@ -186,7 +185,11 @@ impl<'a> Series<'a> {
 
     /// Returns the total of the steps in the requested range.
     pub(crate) fn total_in_range(&self, steps: Steps) -> f64 {
-        let slots = steps.history + 1..=steps.count();
+        self.total_in(&(steps.history..steps.count()))
+    }
+
+    pub(crate) fn total_in(&self, steps: &Range<usize>) -> f64 {
+        let slots = steps.start + 1..=steps.end;
         let mut total = 0.0;
         for &(index, amount) in self.0.iter().copied().flatten() {
             let slot = (index / CELLS_PER_SLOT) as usize;
@@ -259,6 +262,10 @@ pub(crate) type ServicePart<'a> = (ServiceMapNodeId<'a>, &'a str);
 #[derive(Debug)]
 pub(crate) struct Timeline<'a> {
     pub(crate) steps: Steps,
+    /// Empty if the timeline has all counted spans.
+    pub(crate) environment: String,
+    /// The names of the services whose spans name that environment. The others name none.
+    pub(crate) members: BTreeSet<&'a str>,
     pub(crate) requests: BTreeMap<ServiceMapNodeId<'a>, Series<'a>>,
     pub(crate) endpoints: BTreeMap<ServicePart<'a>, Series<'a>>,
     pub(crate) own_times: BTreeMap<ServicePart<'a>, Series<'a>>,
@@ -268,74 +275,11 @@ pub(crate) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Sorts the groups of `counts` by their kind. Adds to `missing` the reasons why they are incomplete.
-    fn new(counts: &'a PartialMetrics, steps: Steps, missing: &mut Vec<String>) -> Self {
-        let (mut timeline, mut edges) = (Self::empty(steps), CallEdgeBuilder::default());
-        let mut calls = Vec::new();
-        for group in &counts.groups {
-            let (Some(key), GroupStepValues::Counts(cells)) =
-                (ServiceReportKey::from_group(group), &group.cells)
-            else {
-                missing.push(OTHER_VERSION.to_owned());
-                continue;
-            };
-            let series = Series::new(cells);
-            match key {
-                ServiceReportKey::Uncountable => missing.push(UNCOUNTABLE.to_owned()),
-                ServiceReportKey::Requests(service) => {
-                    edges.add_service(service);
-                    timeline.requests.insert(service, series);
-                }
-                ServiceReportKey::Address { peer, service } => edges.add_address(peer, service),
-                // A poll of a queue waits for messages, so its duration says nothing about health.
-                ServiceReportKey::Calls { is_batch: true, .. } => {}
-                ServiceReportKey::Calls { caller, callee, .. } => {
-                    calls.push((caller, callee, series))
-                }
-                ServiceReportKey::QueueDelay { queue, consumer } => {
-                    timeline.queue_delays.insert((queue, consumer), series);
-                }
-                ServiceReportKey::Endpoint { service, name } => {
-                    timeline.endpoints.insert((service, name), series);
-                }
-                ServiceReportKey::OwnTime { service, name } => {
-                    timeline.own_times.insert((service, name), series);
-                }
-                ServiceReportKey::Failures {
-                    service,
-                    version,
-                    operation,
-                    description,
-                } => {
-                    let key = (service, ErrorDescription::group_of(description));
-                    let group = timeline.failures.entry(key).or_default();
-                    let wrapper = ErrorDescription::parse(description).wrapper;
-                    group.wrappers.insert(wrapper);
-                    group.all.add(&series);
-                    group.by_version.entry(version).or_default().add(&series);
-                    group
-                        .by_operation
-                        .entry(operation)
-                        .or_default()
-                        .add(&series);
-                }
-                _ => missing.push(OTHER_VERSION.to_owned()),
-            }
-        }
-        for (caller, callee, series) in calls {
-            let edge = (caller, edges.callee_node(caller, callee));
-            timeline.calls.entry(edge).or_default().add(&series);
-        }
-        if counts.groups_truncated {
-            let limit = counts.limits.groups;
-            missing.push(format!("there are more than {limit} time series of endpoints, calls and errors, so some were not examined"));
-        }
-        timeline
-    }
-
     pub(crate) fn empty(steps: Steps) -> Self {
         Self {
             steps,
+            environment: String::new(),
+            members: BTreeSet::new(),
             requests: BTreeMap::new(),
             endpoints: BTreeMap::new(),
             own_times: BTreeMap::new(),
@@ -350,6 +294,8 @@ impl<'a> Timeline<'a> {
         let failures = self.failures.iter();
         Self {
             steps: self.steps,
+            environment: self.environment.clone(),
+            members: self.members.clone(),
             requests: all_since(&self.requests, step),
             endpoints: all_since(&self.endpoints, step),
             own_times: all_since(&self.own_times, step),
@@ -395,44 +341,4 @@ impl<'a> Timeline<'a> {
         let series = self.requests.get(&service).cloned();
         series.unwrap_or_default().by_step(self.steps)
     }
-}
-
-/// Counts the timeline of a request, or the part that `content` selects, and calls `analyze` with
-/// it on a worker thread.
-pub(crate) async fn analyze_timeline<T: Send + 'static>(
-    context: &RequestContext,
-    tenants: &[TenantId],
-    request: &TimelineRequest,
-    content: ReportContent,
-    history_minutes: u32,
-    analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
-) -> Result<QueryResponse<T>, QueryError> {
-    // Undecided traces would look like a loss of traffic. If a sampler is stalled, the counts say so.
-    let now = context.executor().now();
-    let delay = takt_query::sampling_delay(context, tenants).await;
-    let sampled_until = now.minus(delay.unwrap_or_default());
-
-    let steps = Steps::of_request(request, history_minutes, sampled_until)?;
-    let query = ServiceReportQuery {
-        selection: &ServiceSelection {
-            environment: request.selection.environment.clone(),
-            ..ServiceSelection::default()
-        },
-        filter: request.filter.as_deref(),
-        previous_start: steps.first_minute,
-        start: steps.first_minute,
-        end: steps.end_minute,
-        step: steps.minutes,
-        content,
-    };
-    let counts = Box::pin(count_spans_by_service(context, tenants, query)).await?;
-    let convert = move |counts: QueryResponse<PartialMetrics>| {
-        let mut missing = Vec::new();
-        let result = analyze(&Timeline::new(&counts.message, steps, &mut missing));
-        let mut response = QueryResponse::new(result, counts.partial_reasons);
-        response.add_partial_reasons(missing);
-        response.add_warnings(counts.warnings);
-        response
-    };
-    counts.map(context, convert).await
 }

@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_analysis::{AcceptError, Acceptance, Findings, IncidentDetector, IncidentRecords};
+use takt_analysis::{Findings, IncidentDetector, IncidentRecords};
 use takt_follower::TenantState;
+use takt_kit::Problem;
 use takt_lifecycle::Generation;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::{QueryError, QueryResponse, RequestContext};
@@ -20,6 +21,7 @@ use crate::Incidents;
 use crate::coverage::{Coverage, cell_start};
 use crate::owner::Snapshot;
 use crate::redaction::Removal;
+use crate::reports::MAX_AGE_INTERVALS;
 use crate::store::{RecordError, RecordWriter};
 
 /// The time that each round examines.
@@ -58,6 +60,14 @@ pub(crate) struct TenantDetection {
     active_at: Mutex<Instant>,
     /// Whether an alerting rule has run a round since the last scheduled one.
     has_run_for_rule: AtomicBool,
+    failures: Mutex<Failures>,
+}
+
+/// The scheduled rounds that have failed since the last complete round.
+#[derive(Debug, Default)]
+struct Failures {
+    rounds: u32,
+    last_error: String,
 }
 
 #[derive(Debug, Default)]
@@ -75,7 +85,14 @@ impl TenantDetection {
             snapshot: Mutex::default(),
             active_at: Mutex::new(Instant::now()),
             has_run_for_rule: AtomicBool::new(false),
+            failures: Mutex::default(),
         }
+    }
+
+    fn add_failure(&self, error: &DetectionError) {
+        let mut failures = self.failures.lock();
+        failures.rounds = failures.rounds.saturating_add(1);
+        failures.last_error = error.to_string();
     }
 
     fn snapshot(&self) -> Option<Arc<Snapshot>> {
@@ -131,7 +148,11 @@ impl Incidents {
             let began = Instant::now();
             let round = self.run_round(&context, &tenant, &state, self.0.executor.now());
             let result = timeout(ROUND_TIMEOUT, Box::pin(round)).await;
-            match result.unwrap_or(Err(QueryError::TimedOut.into())) {
+            let result = result.unwrap_or(Err(QueryError::TimedOut.into()));
+            if let Err(error) = &result {
+                state.add_failure(error);
+            }
+            match result {
                 Ok(()) => {}
                 // The queries of users report missing data, and its cause has its own log entry.
                 Err(error @ DetectionError::Partial(_)) => {
@@ -143,6 +164,29 @@ impl Incidents {
             }
             sleep((began.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
         }
+    }
+
+    /// Returns a problem if the rounds of a tenant have failed for so long that its records are
+    /// out of date.
+    #[must_use]
+    pub fn problem(&self) -> Option<Problem> {
+        let tenants = self.0.tenants.lock();
+        let mut failing = tenants.iter().filter_map(|(tenant, state)| {
+            let failures = state.failures.lock();
+            (failures.rounds >= MAX_AGE_INTERVALS).then(|| (tenant, failures.last_error.clone()))
+        });
+
+        let (tenant, error) = failing.next()?;
+        let others = match failing.count() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        Some(Problem::warning(
+            format!("Incident detection fails for tenant `{tenant}`{others}"),
+            format!(
+                "Takt records no new incidents and ends none until this is fixed. The last error was: {error}"
+            ),
+        ))
     }
 
     /// Also drops the state of the tenants that have another owner, or have long been idle.
@@ -226,6 +270,8 @@ impl Incidents {
         }
         if result.is_err() {
             self.0.metrics.failures.inc();
+        } else {
+            *state.failures.lock() = Failures::default();
         }
         result
     }
@@ -352,21 +398,20 @@ impl Incidents {
         Ok(Arc::new(snapshot))
     }
 
-    pub(crate) async fn accept_here(
+    /// Applies a user's change to the stored records and to the snapshot.
+    pub(crate) async fn change_here<T>(
         &self,
         tenant: &TenantId,
-        id: &str,
-        acceptance: Acceptance,
-    ) -> Result<Result<Acceptance, AcceptError>, RecordError> {
+        change: impl Fn(&mut IncidentRecords) -> T,
+    ) -> Result<T, RecordError> {
         let state = self.state_of(tenant);
         let writer = &mut state.recorder.lock().await.writer;
         let mut snapshot = Arc::unwrap_or_clone(self.load_snapshot(tenant, &state).await?);
 
-        let accept = |stored: &mut IncidentRecords| stored.accept(id, acceptance.clone());
-        let (stored, accepted) = writer.update(&self.0.store, tenant, accept).await?;
+        let (stored, result) = writer.update(&self.0.store, tenant, change).await?;
         snapshot.records = stored.since(snapshot.since);
         state.publish(snapshot);
-        Ok(accepted)
+        Ok(result)
     }
 
     pub(crate) async fn remove_here(

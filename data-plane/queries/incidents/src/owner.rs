@@ -33,6 +33,9 @@ pub enum OwnerRequest {
         id: String,
         acceptance: Acceptance,
     },
+    UndoAcceptance {
+        id: String,
+    },
     Remove(Removal),
     /// Discards everything that the process remembers about the tenant's spans.
     Forget,
@@ -43,6 +46,7 @@ pub enum OwnerRequest {
 pub enum OwnerResponse {
     Snapshot(Box<Snapshot>),
     Accepted(Result<Acceptance, AcceptError>),
+    Undone(Result<(), AcceptError>),
     Done,
     Unavailable(String),
 }
@@ -91,8 +95,14 @@ impl Incidents {
                 snapshot.map(|it| OwnerResponse::Snapshot(Box::new(Arc::unwrap_or_clone(it))))
             }
             OwnerRequest::Accept { id, acceptance } => {
-                let accepted = self.accept_here(tenant, &id, acceptance).await;
+                let accept = |it: &mut IncidentRecords| it.accept(&id, acceptance.clone());
+                let accepted = self.change_here(tenant, accept).await;
                 accepted.map(OwnerResponse::Accepted)
+            }
+            OwnerRequest::UndoAcceptance { id } => {
+                let undo = |it: &mut IncidentRecords| it.undo_acceptance(&id);
+                let undone = self.change_here(tenant, undo).await;
+                undone.map(OwnerResponse::Undone)
             }
             OwnerRequest::Remove(removal) => {
                 let removed = self.remove_here(tenant, &removal).await;

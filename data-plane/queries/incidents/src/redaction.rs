@@ -171,7 +171,10 @@ fn may_be_in_truncated_name(
             ErrorDescription::parse(description).may_have_truncated_message()
                 && EXCEPTION.iter().any(|it| erasure.searches(*it))
         }
-        WatchedName::Service(_) | WatchedName::Namespace(_) | WatchedName::Endpoint(_) => false,
+        WatchedName::Environment(_)
+        | WatchedName::Service(_)
+        | WatchedName::Namespace(_)
+        | WatchedName::Endpoint(_) => false,
     });
     let mut dependencies = incident
         .symptoms
@@ -188,6 +191,7 @@ fn is_in_watched_name(
     affects: impl Fn(&[ValueSubject<'_>], &str) -> bool + Copy,
 ) -> bool {
     match name {
+        WatchedName::Environment(name) => affects(&semconv::ENVIRONMENT.map(Attribute), name),
         WatchedName::Service(name) => affects(&SERVICE, name),
         WatchedName::Namespace(name) => affects(&NAMESPACE, name),
         WatchedName::Endpoint(name) => affects(&ENDPOINT, name),
@@ -433,6 +437,19 @@ mod tests {
         let once = records.clone();
         records.expire(|_| true);
         assert_eq!(records, once);
+    }
+
+    #[test]
+    fn an_environment_is_redacted_and_expires() {
+        let in_preview = |record: &mut Value| record["incident"]["environment"] = json!("demo7");
+        let query = r#"{ resource.deployment.environment.name =~ "[a-z]{4}[0-9]" }"#;
+        assert_eq!(redact(query, in_preview), "[]");
+
+        let kept = redact_host(in_preview);
+        assert!(kept.contains("demo7"), "{kept}");
+        let mut records: IncidentRecords = serde_json::from_str(&kept).unwrap();
+        records.expire(|_| true);
+        assert!(!serde_json::to_string(&records).unwrap().contains("demo7"));
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! The operations of the API: reports, single records and acceptance.
 //!
-//! Records describe all spans of one tenant. Every other report is computed on request, and takes
-//! from them only what it cannot know. A reader with a label policy never learns that they exist.
+//! Records describe all spans of one tenant and environment. Every other report is computed on
+//! request, and takes from them only what it cannot know. A reader with a label policy never learns
+//! that they exist.
 
 use std::collections::BTreeSet;
 
 use takt_analysis::{
-    AcceptError, Acceptance, Incident, IncidentRecords, IncidentReport, MinorChanges,
-    TimelineRequest, continue_unrecorded, find_incidents,
+    AcceptError, Acceptance, IncidentRecords, IncidentReport, MinorChanges, TimelineRequest,
+    continue_unrecorded, find_incidents,
 };
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{TenantId, UnixNano};
@@ -19,7 +20,7 @@ use crate::owner::{OwnerRequest, OwnerResponse, Snapshot};
 use crate::store::RecordError;
 
 /// A report for a person can be older than its time range by this many intervals of detection.
-const MAX_AGE_INTERVALS: u32 = 3;
+pub(crate) const MAX_AGE_INTERVALS: u32 = 3;
 
 impl Incidents {
     /// Returns the incidents and the minor changes that overlap a time range.
@@ -41,9 +42,9 @@ impl Incidents {
     /// Returns a report for an alerting rule, which must consider all spans of its time range.
     /// Call [`examine_until`](Self::examine_until) first, so that the records do.
     ///
-    /// `alerting` identifies the incidents for which the rule has alerts: by the ID of the record,
-    /// or else by the start in Unix seconds. They concern the rule's filter, so they stay in the
-    /// report until their records end, or their symptoms recover.
+    /// `alerting` has the starts in Unix seconds of the incidents for which the rule has alerts,
+    /// and the IDs of their records. They concern the rule's filter, so they stay in the report
+    /// until their symptoms recover and their records end.
     ///
     /// # Errors
     /// As [`find_incidents`].
@@ -77,12 +78,11 @@ impl Incidents {
         minor_changes: MinorChanges,
         alerting: &[String],
     ) -> Result<QueryResponse<IncidentReport>, QueryError> {
-        let selects_spans = request.filter.is_some() || request.selection.environment.is_some();
         let is_enabled = self.0.settings.is_enabled;
         let Some(tenant) = recorded_tenant(context, tenants).filter(|_| is_enabled) else {
             return find_incidents(context, tenants, request, minor_changes).await;
         };
-        if selects_spans {
+        if request.filter.is_some() {
             let computed = find_incidents(context, tenants, request, minor_changes);
             let mut response = Box::pin(computed).await?;
             let starts: BTreeSet<u64> = alerting.iter().filter_map(|it| it.parse().ok()).collect();
@@ -92,10 +92,13 @@ impl Incidents {
                 Box::pin(continued).await?;
             }
 
-            let has_incidents = !(response.message.incidents.is_empty() && alerting.is_empty());
-            if request.filter.is_none() || has_incidents {
+            if !(response.message.incidents.is_empty() && alerting.is_empty()) {
                 match self.0.store.load(tenant).await {
-                    Ok(records) => add_to_selection(&mut response, &records, request, alerting),
+                    Ok(records) => {
+                        let report = &mut response.message;
+                        report.identify(&records);
+                        report.add_undetected_records(&records, &request.selection, alerting);
+                    }
                     Err(error) => warn_of_missing_records(&mut response, &error),
                 }
             }
@@ -171,19 +174,30 @@ impl Incidents {
             },
         };
 
-        let error = match self.call_owner(tenant, request).await {
-            OwnerResponse::Accepted(Ok(acceptance)) => return Ok(acceptance),
-            OwnerResponse::Accepted(Err(AcceptError::NotFound)) => not_found(id),
-            OwnerResponse::Accepted(Err(AcceptError::HasEnded)) => {
-                let message = format!("incident `{id}` has already ended");
-                ApiError::new(ErrorCode::Conflict, "INCIDENT_ENDED", message)
-            }
-            OwnerResponse::Unavailable(reason) => unavailable(reason),
-            OwnerResponse::Snapshot(_) | OwnerResponse::Done => {
-                unavailable("another process sent an unexpected response")
-            }
-        };
-        Err(error.into())
+        match self.call_owner(tenant, request).await {
+            OwnerResponse::Accepted(result) => result.map_err(|it| rejection(id, it).into()),
+            other => Err(unexpected(other).into()),
+        }
+    }
+
+    /// Undoes the acceptance of the incident `id`, which then lasts until its symptoms recover.
+    /// Changes nothing if the incident is not accepted.
+    ///
+    /// # Errors
+    /// Fails if there is no such record, or the owner cannot save it.
+    pub async fn undo_acceptance(
+        &self,
+        context: &RequestContext,
+        tenants: &[TenantId],
+        id: &str,
+    ) -> Result<(), QueryError> {
+        let tenant = recorded_tenant(context, tenants).ok_or_else(|| not_found(id))?;
+        let request = OwnerRequest::UndoAcceptance { id: id.to_owned() };
+
+        match self.call_owner(tenant, request).await {
+            OwnerResponse::Undone(result) => result.map_err(|it| rejection(id, it).into()),
+            other => Err(unexpected(other).into()),
+        }
     }
 }
 
@@ -195,34 +209,8 @@ fn recorded_tenant<'a>(context: &RequestContext, tenants: &'a [TenantId]) -> Opt
     }
 }
 
-/// Adds what the records know to a report on some of the spans. The console selects an environment
-/// by default, and must not call it healthy while a long incident is open. Nor must a rule with a
-/// filter, if the incident's ID is among those for which it is `alerting`.
-fn add_to_selection(
-    response: &mut QueryResponse<IncidentReport>,
-    records: &IncidentRecords,
-    request: &TimelineRequest,
-    alerting: &[String],
-) {
-    let report = &mut response.message;
-    report.identify(records);
-    if request.filter.is_some() {
-        let is_alerting = |it: &Incident| it.id.as_ref().is_some_and(|id| alerting.contains(id));
-        report.add_undetected_records(records, &request.selection, is_alerting);
-    } else if report.add_undetected_records(records, &request.selection, |_| true) {
-        let warning = "an incident is listed from its record, and may concern another environment";
-        warn(response, warning.to_owned());
-    }
-}
-
 fn warn_of_missing_records(response: &mut QueryResponse<IncidentReport>, error: &RecordError) {
-    warn(
-        response,
-        format!("long or accepted incidents may be wrong: {error}"),
-    );
-}
-
-fn warn(response: &mut QueryResponse<IncidentReport>, warning: String) {
+    let warning = format!("long or accepted incidents may be wrong: {error}");
     response.message.add_warning(&warning);
     response.add_warnings(vec![warning]);
 }
@@ -239,6 +227,23 @@ async fn is_covered(
     let coverage = &snapshot.coverage;
     let covers = coverage.covers(context, tenant, request.window, snapshot.examined_at);
     Ok(is_known && covers.await?)
+}
+
+fn rejection(id: &str, error: AcceptError) -> ApiError {
+    match error {
+        AcceptError::NotFound => not_found(id),
+        AcceptError::HasEnded => {
+            let message = format!("incident `{id}` has already ended");
+            ApiError::new(ErrorCode::Conflict, "INCIDENT_ENDED", message)
+        }
+    }
+}
+
+fn unexpected(response: OwnerResponse) -> ApiError {
+    match response {
+        OwnerResponse::Unavailable(reason) => unavailable(reason),
+        _ => unavailable("another process sent an unexpected response"),
+    }
 }
 
 fn not_found(id: &str) -> ApiError {

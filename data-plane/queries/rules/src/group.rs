@@ -302,18 +302,18 @@ impl RuleStatus {
         }
     }
 
-    /// Returns the ID of each incident for which the rule has an unresolved alert, or its start if it has no record.
+    /// Returns the start of each incident for which the rule has an unresolved alert, and the ID of
+    /// its record. A fault in the spans of a filter can outlast that record.
     pub(crate) fn alerting_incidents(&self) -> Vec<String> {
         let RuleState::Alerts(alerts) = &self.state else {
             return Vec::new();
         };
         let is_active = |alert: &&Alert| !matches!(alert.phase, AlertPhase::Resolved { .. });
         let active = alerts.0.values().filter(is_active);
-        let identities = active.filter_map(|alert| {
-            let id = alert.annotations.get(INCIDENT_ID);
-            id.or_else(|| alert.annotations.get(INCIDENT_START))
+        let identities = active.flat_map(|alert| {
+            [INCIDENT_ID, INCIDENT_START].map(|name| alert.annotations.get(name))
         });
-        identities.cloned().collect()
+        identities.flatten().cloned().collect()
     }
 }
 

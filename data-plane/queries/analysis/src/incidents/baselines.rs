@@ -3,17 +3,19 @@
 //! Detection compares each step with the preceding hour, so it takes a lasting fault for normal
 //! after some hours. A frozen baseline keeps the level from before the fault.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use takt_query::scan::ServiceMapNodeId;
+use takt_query::scan::{ANY_ENDPOINT, ServiceMapNodeId};
 use takt_trace::rollup::tally;
 use takt_trace::services::NodeKind;
 
 use super::episodes::{Episode, EpisodeSymptom};
 use super::records::WatchedName;
 use super::report::CauseKind;
-use super::signals::Signal;
+use super::signals::{Signal, Subject};
 use crate::harm::Tolerance;
-use crate::timeline::{Series, StepCounts, Timeline};
+use crate::timeline::{Series, ServicePart, StepCounts, Timeline};
 
 /// Maximum number of symptoms that a record watches.
 pub(super) const MAX_BASELINES: usize = 8;
@@ -77,6 +79,16 @@ impl FrozenBaseline {
     pub(super) fn has_same_series(&self, other: &Self) -> bool {
         (self.signal, &self.service, &self.namespace, &self.part)
             == (other.signal, &other.service, &other.namespace, &other.part)
+    }
+
+    /// Whether `subject` shows the same trouble as this baseline's series. It can also be a total
+    /// that includes the series, or another signal of the same kind.
+    pub(super) fn covers(&self, subject: Subject<'_>) -> bool {
+        let service = subject.service;
+        self.signal.kind() == subject.signal.kind()
+            && self.service == service.name
+            && self.namespace == service.namespace
+            && (!subject.signal.has_endpoint() || is_same_endpoint(&self.part, subject.part))
     }
 
     /// Returns the first step after the symptom, or `None` if the symptom has not recovered. The
@@ -145,9 +157,9 @@ impl FrozenBaseline {
         let part = (service, self.part.as_str());
         let series = match self.signal {
             Signal::EndpointErrors | Signal::RejectedRequests | Signal::EndpointLatency => {
-                Series::sum(timeline.endpoints.get(&part))
+                endpoint_series(&timeline.endpoints, part)
             }
-            Signal::OwnTime => Series::sum(timeline.own_times.get(&part)),
+            Signal::OwnTime => endpoint_series(&timeline.own_times, part),
             Signal::QueueDelay => {
                 let delays = timeline.queue_delays.iter();
                 let own = delays.filter(|((queue, consumer), _)| (*consumer, queue.name) == part);
@@ -173,6 +185,21 @@ impl FrozenBaseline {
         };
         series.by_step(timeline.steps)
     }
+}
+
+/// A service can become crowded, or cease to be, while its record is open.
+fn is_same_endpoint(one: &str, other: &str) -> bool {
+    one == other || one == ANY_ENDPOINT || other == ANY_ENDPOINT
+}
+
+fn endpoint_series<'a>(
+    all: &BTreeMap<ServicePart<'a>, Series<'a>>,
+    (service, endpoint): ServicePart<'_>,
+) -> Series<'a> {
+    let own = all
+        .iter()
+        .filter(|(key, _)| key.0 == service && is_same_endpoint(key.1, endpoint));
+    Series::sum(own.map(|it| it.1))
 }
 
 /// Returns the calls of `service` to the external hosts that leave most of them unanswered.

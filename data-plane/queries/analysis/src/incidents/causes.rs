@@ -12,7 +12,7 @@ use super::graph::CallGraph;
 use super::overload::BusyCaller;
 use super::report::{Cause, CauseDetails, CauseKind, SymptomKind};
 use super::samples::{self, Samples};
-use super::suspects::{Facet, Finding, Scope, find_suspects};
+use super::suspects::{Facet, Finding, Scope, find_suspects, suffering_services};
 use super::text::number;
 use crate::measurements::{Component, MeasurementGroup, WorkKind};
 
@@ -43,6 +43,9 @@ pub(super) struct TracedCause {
     operations: BTreeSet<(String, String)>,
     /// The names of the nodes that the cause calls, directly or indirectly.
     pub(super) dependencies: BTreeSet<String>,
+    /// The names of the nodes that can suffer from the cause: its direct and indirect callers, the
+    /// services in a location, or the victim of an overload.
+    pub(super) dependents: BTreeSet<String>,
 }
 
 impl From<Cause> for TracedCause {
@@ -53,11 +56,22 @@ impl From<Cause> for TracedCause {
             outcomes: BTreeMap::new(),
             operations: BTreeSet::new(),
             dependencies: BTreeSet::new(),
+            dependents: BTreeSet::new(),
         }
     }
 }
 
 impl TracedCause {
+    /// Whether the cause fails if the symptom is a failure, or else is slow.
+    pub(super) fn has_kind_of(&self, symptom: &EpisodeSymptom) -> bool {
+        self.kind.is_none_or(|kind| match symptom.description.kind {
+            SymptomKind::Errors => {
+                kind == AnomalyKind::Failure || self.cause.details.exception.is_some()
+            }
+            _ => kind != AnomalyKind::Failure,
+        })
+    }
+
     /// Whether the endpoint or the call of a symptom is in a trace that the cause affects.
     pub(super) fn can_explain(&self, symptom: &EpisodeSymptom) -> bool {
         let has_service = |name: &str| self.operations.iter().any(|it| it.0 == name);
@@ -83,7 +97,7 @@ pub(super) fn find_causes(episode: &Episode, mut samples: Samples) -> Vec<Traced
     let mut findings = find_suspects(&cells);
     remove_coincidences(&mut findings, episode, &cells);
     pass_rejections_to_callees(&mut findings, &graph);
-    rank(&mut findings, episode, &samples[1]);
+    rank(&mut findings, episode, &samples[1], &graph);
 
     let mut causes = Vec::<TracedCause>::new();
     for finding in &findings {
@@ -179,7 +193,12 @@ fn reports_open_breaker(finding: &Finding<'_, '_>) -> bool {
 }
 
 /// Orders the findings by their impact on the harmed requests, and removes the insignificant ones.
-fn rank(findings: &mut Vec<Finding<'_, '_>>, episode: &Episode, sample: &[MeasurementGroup]) {
+fn rank<'a>(
+    findings: &mut Vec<Finding<'_, 'a>>,
+    episode: &Episode,
+    sample: &[MeasurementGroup],
+    graph: &CallGraph<&'a Component>,
+) {
     let harmed = traces_with_serious_symptoms(episode, sample);
     let has_errors = episode
         .leading_symptoms()
@@ -197,12 +216,31 @@ fn rank(findings: &mut Vec<Finding<'_, '_>>, episode: &Episode, sample: &[Measur
 
     impact::rank(findings, |it| it.impact);
     let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
-    findings.retain(|it| it.impact > 0.0 && it.impact >= min_impact);
+    let failures = impact_of_unrelated_failures(findings, graph).filter(|_| has_errors);
+    findings.retain(|it| {
+        let explains_errors = it.suspect.kind == AnomalyKind::Failure
+            && failures.is_some_and(|impact| it.impact >= impact);
+        it.impact > 0.0 && (it.impact >= min_impact || explains_errors)
+    });
     // Of two faults that began together, the one that lasts matters more.
     findings.sort_by_key(|it| {
         let has_recovered = it.component().is_some_and(|it| episode.has_recovered(it));
         episode.is_ongoing && has_recovered
     });
+}
+
+/// Returns the impact of the worst failures, unless they can follow from the first finding. They
+/// must stay a cause beside a much larger slowdown, which would otherwise be blamed for them.
+fn impact_of_unrelated_failures<'a>(
+    ranked: &[Finding<'_, 'a>],
+    graph: &CallGraph<&'a Component>,
+) -> Option<f64> {
+    let dependents = graph.dependents(ranked.first()?.component()?, |_| true);
+    let worst = ranked
+        .iter()
+        .find(|it| it.suspect.kind == AnomalyKind::Failure)?;
+    let follows = worst.component().is_some_and(|it| dependents.contains(&it));
+    (!follows).then_some(worst.impact)
 }
 
 /// Returns the sampled traces that have the endpoint, the call or the service of a serious symptom.
@@ -269,12 +307,17 @@ fn trace_cause<'a>(
 
     let dependencies = finding.component().map(|it| graph.dependencies(it));
     let dependencies = dependencies.into_iter().flatten();
+    let dependents = match finding.component() {
+        Some(component) => Vec::from_iter(graph.dependents(component, |_| true)),
+        None => suffering_services(finding.suspect.scope, &finding.cells),
+    };
     TracedCause {
         cause,
         kind: Some(finding.suspect.kind),
         outcomes,
         operations,
         dependencies: dependencies.map(|it| it.name.clone()).collect(),
+        dependents: dependents.iter().map(|it| it.name.clone()).collect(),
     }
 }
 
@@ -308,6 +351,7 @@ fn find_overloading_caller(
     Some(TracedCause {
         operations: victim.operations.clone(),
         dependencies: [victim.cause.name.clone()].into(),
+        dependents: [victim.cause.name.clone()].into(),
         ..cause.into()
     })
 }

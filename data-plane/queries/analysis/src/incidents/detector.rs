@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
 use takt_model::{TenantId, TimeRange};
-use takt_query::scan::{ReportContent, ServiceSelection};
+use takt_query::scan::ServiceSelection;
 use takt_query::{QueryError, QueryResponse, RequestContext};
 
 use super::baselines::FrozenBaseline;
@@ -15,7 +15,7 @@ use super::explained::ExplainedEpisode;
 use super::records::{IncidentRecord, IncidentRecords};
 use super::report::Incident;
 use super::{HISTORY_MINUTES, MinorChanges};
-use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
+use crate::timeline::{TimelineCounts, TimelineRequest, analyze_environments};
 
 /// Examines one tenant repeatedly. It reads an episode's traces again only if the episode has
 /// changed much.
@@ -29,8 +29,7 @@ pub struct IncidentDetector {
 pub struct Findings {
     pub(super) start: u64,
     pub(super) end: u64,
-    /// These have no IDs yet.
-    pub(super) incidents: Vec<IncidentRecord>,
+    pub(super) incidents: Vec<Detection>,
     /// The end of each open record whose symptoms are back at their frozen baselines, by its ID.
     pub(super) recoveries: BTreeMap<String, u64>,
     /// The IDs of the open records whose symptoms are still clearly above their frozen baselines.
@@ -38,6 +37,23 @@ pub struct Findings {
     pub minor_changes: Vec<Incident>,
     /// The names of the services that had requests.
     pub services: BTreeSet<String>,
+}
+
+/// An incident that a round has found.
+#[derive(Debug)]
+pub(super) struct Detection {
+    /// It has no ID yet.
+    pub(super) record: IncidentRecord,
+    /// The names of the nodes whose trouble follows from the first cause.
+    effects: BTreeSet<String>,
+}
+
+impl Detection {
+    /// Whether the detected cause has brought about the cause of a record.
+    pub(super) fn is_upstream_of(&self, recorded: &Incident) -> bool {
+        let cause = recorded.causes.first();
+        cause.is_some_and(|it| self.effects.contains(&it.name))
+    }
 }
 
 impl IncidentDetector {
@@ -59,10 +75,8 @@ impl IncidentDetector {
             selection: ServiceSelection::default(),
             filter: None,
         };
-        let detect = move |timeline: &Timeline<'_>| detect(timeline, &records);
-        let content = ReportContent::Timeline;
-        let detected =
-            analyze_timeline(context, tenants, &request, content, HISTORY_MINUTES, detect);
+        let detect = move |counts: &TimelineCounts<'_>| detect(counts, &records);
+        let detected = analyze_environments(context, tenants, &request, HISTORY_MINUTES, detect);
         let detected = Box::pin(detected).await?;
         if !detected.partial_reasons.is_empty() {
             return Ok(QueryResponse::new(None, detected.partial_reasons));
@@ -82,45 +96,38 @@ impl IncidentDetector {
 }
 
 /// Returns the findings that need no traces, and the episodes that no user has accepted.
-fn detect(timeline: &Timeline<'_>, records: &IncidentRecords) -> (Findings, Vec<Episode>) {
-    let steps = timeline.steps;
-    let is_accepted = |episode: &Episode| {
-        let start = steps.start_of(episode.steps.start);
-        records.has_accepted(start, &FrozenBaseline::of_episode(episode))
-    };
-    let (accepted, mut episodes): (Vec<_>, Vec<_>) =
-        find_episodes(timeline).into_iter().partition(is_accepted);
-
-    // The accepted level is the new normal, but the symptoms can become worse than that.
-    for episode in accepted.iter().filter(|it| it.is_ongoing) {
-        for later in find_episodes(&timeline.since(episode.steps.start)) {
-            let is_known = episodes.iter().any(|it| it.shares_symptom_with(&later));
-            if later.shares_symptom_with(episode) && !is_known && !is_accepted(&later) {
-                episodes.push(later);
-            }
-        }
-    }
-
-    let services = timeline.requests.keys().map(|it| it.name.to_owned());
-    let findings = Findings {
+fn detect(counts: &TimelineCounts<'_>, records: &IncidentRecords) -> (Findings, Vec<Episode>) {
+    let steps = counts.steps;
+    let mut findings = Findings {
         start: steps.start_of(steps.history),
         end: steps.start_of(steps.count()),
-        recoveries: records.find_recoveries(timeline),
-        persisting: records.find_persisting(timeline),
-        services: services.collect(),
+        services: counts.services().map(str::to_owned).collect(),
         ..Findings::default()
     };
+    for environment in records.open_environments() {
+        let timeline = counts.timeline(environment);
+        findings
+            .recoveries
+            .extend(records.find_recoveries(&timeline));
+        findings
+            .persisting
+            .extend(records.find_persisting(&timeline));
+    }
+
+    let episodes = find_episodes(counts, |it| records.find_unaccepted_symptoms(it));
     (findings, episodes)
 }
 
 impl Findings {
     fn add(&mut self, explained: ExplainedEpisode) {
         if explained.episode.is_serious() {
-            self.incidents.push(IncidentRecord {
+            let effects = explained.effects();
+            let record = IncidentRecord {
                 baselines: FrozenBaseline::of_episode(&explained.episode),
                 incident: explained.into_incident(),
                 has_lessened: false,
-            });
+            };
+            self.incidents.push(Detection { record, effects });
         } else {
             self.minor_changes.push(explained.into_incident());
         }

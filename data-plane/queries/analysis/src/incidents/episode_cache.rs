@@ -16,6 +16,7 @@ const MAX_START_SHIFT: u64 = 3 * 60;
 /// The properties of an episode that its causes depend on.
 #[derive(Debug, Clone)]
 pub(super) struct EpisodeKey {
+    environment: String,
     /// Unix seconds.
     period: Range<u64>,
     is_serious: bool,
@@ -29,6 +30,7 @@ impl EpisodeKey {
         let steps = episode.timeline_steps;
         let symptoms = episode.leading_symptoms().map(|it| &it.description);
         Self {
+            environment: episode.environment.clone(),
             period: steps.start_of(episode.steps.start)..steps.start_of(episode.steps.end),
             is_serious: episode.is_serious(),
             symptoms: symptoms
@@ -52,6 +54,7 @@ impl EpisodeKey {
         };
         self.period.start.abs_diff(earlier.period.start) <= MAX_START_SHIFT
             && length(self) < max_growth * length(earlier)
+            && self.environment == earlier.environment
             && self.is_serious == earlier.is_serious
             && self.symptoms.is_subset(&earlier.symptoms)
             && self.silences == earlier.silences

@@ -2,22 +2,22 @@
 //! once its causes are known.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use takt_query::scan::ServiceMapNodeId;
 
 use super::changes::best_length;
-use super::groups::{Dependencies, group_symptoms, leading};
+use super::groups::{Dependencies, group_symptoms, leading, max_lag};
+use super::harmed_requests::EntryRequests;
 use super::overload::{BusyCaller, Surge, find_busy_caller, find_surge};
 use super::rates::rates_around;
-use super::report::{Cause, Symptom, SymptomKind};
+use super::report::{Cause, Symptom};
 use super::signals::{DetectedSymptom, Signal};
-use super::symptoms::find_symptoms;
 use crate::harm::Harm;
 use crate::health_checks::is_health_check;
 use crate::measurements::{Component, SearchedService};
-use crate::timeline::{Series, Steps, Timeline};
+use crate::timeline::{Series, Steps, Timeline, TimelineCounts};
 
 /// Only the traces of a service's affected endpoints are read if these have less than this fraction of its requests.
 const RARE_FRACTION: f64 = 0.1;
@@ -26,9 +26,13 @@ const MAX_SUSPECTED_SERVICES: usize = 8;
 
 #[derive(Debug)]
 pub(super) struct Episode {
+    /// Empty if the affected services name no environment.
+    pub(super) environment: String,
     pub(super) timeline_steps: Steps,
     pub(super) steps: Range<usize>,
     pub(super) is_ongoing: bool,
+    /// The first step of the next serious episode, whose causes must not be taken for this one's.
+    pub(super) next_onset: Option<usize>,
     /// Serious and ongoing symptoms come first, and of those the one that is closest to the users.
     pub(super) symptoms: Vec<EpisodeSymptom>,
     /// Whether a change in the mix of requests could explain all symptoms that define the episode.
@@ -54,8 +58,10 @@ pub(super) struct EpisodeSymptom {
     pub(super) steps: Range<usize>,
     pub(super) is_ongoing: bool,
     pub(super) harm: Harm,
-    /// Whether a caller's serious symptom of the same kind already counts the harmed requests.
-    is_counted_above: bool,
+    /// The number of entry requests for each harmed request or call.
+    pub(super) entry_ratio: f64,
+    /// The namespaces and names of all that the service depends on.
+    pub(super) dependencies: BTreeSet<(String, String)>,
     /// The measure in each step.
     pub(super) values: Vec<Option<f64>>,
 }
@@ -66,6 +72,10 @@ impl EpisodeSymptom {
         let (own, theirs) = (&self.description, &other.description);
         (own.kind, &own.service, &own.namespace, &self.part)
             == (theirs.kind, &theirs.service, &theirs.namespace, &other.part)
+    }
+
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.steps.start < other.steps.end && other.steps.start < self.steps.end
     }
 
     /// Whether the symptom shows in the service `name`, or in the calls to it.
@@ -80,9 +90,14 @@ impl Episode {
         self.symptoms.iter().any(|it| it.harm.is_serious)
     }
 
-    pub(super) fn shares_symptom_with(&self, other: &Self) -> bool {
+    fn shares_symptom_with(&self, other: &Self) -> bool {
         let mut symptoms = self.symptoms.iter();
-        symptoms.any(|own| other.symptoms.iter().any(|it| it.is_same_as(own)))
+        symptoms.any(|own| {
+            other
+                .symptoms
+                .iter()
+                .any(|it| it.is_same_as(own) && it.overlaps(own))
+        })
     }
 
     pub(super) fn make_minor(&mut self) {
@@ -94,9 +109,11 @@ impl Episode {
     /// Returns an episode with the same period and other symptoms, for a cause that is known.
     pub(super) fn with_symptoms(&self, symptoms: Vec<EpisodeSymptom>) -> Self {
         Self {
+            environment: self.environment.clone(),
             timeline_steps: self.timeline_steps,
             steps: self.steps.clone(),
             is_ongoing: self.is_ongoing,
+            next_onset: self.next_onset,
             symptoms,
             may_be_mix: false,
             deepest_services: Vec::new(),
@@ -108,15 +125,23 @@ impl Episode {
         }
     }
 
-    /// Sets the period to that of the serious symptoms in the node `name`, or in the calls to it.
-    pub(super) fn limit_to_symptoms_of(&mut self, name: &str) {
+    /// Returns the serious symptoms in the node `name`, or in the calls to it.
+    pub(super) fn symptoms_of(&self, name: &str) -> Vec<&EpisodeSymptom> {
         let symptoms = self.symptoms.iter();
-        let own = Vec::from_iter(symptoms.filter(|it| it.harm.is_serious && it.concerns(name)));
+        symptoms
+            .filter(|it| it.harm.is_serious && it.concerns(name))
+            .collect()
+    }
+
+    /// Sets the period to that of the [symptoms of](Self::symptoms_of) the node `name`.
+    pub(super) fn limit_to_symptoms_of(&mut self, name: &str) {
+        let own = self.symptoms_of(name);
         let start = own.iter().map(|it| it.steps.start).min();
         let end = own.iter().map(|it| it.steps.end).max();
+        let is_ongoing = own.iter().any(|it| it.is_ongoing);
         if let Some((start, end)) = start.zip(end) {
             self.steps = start..end;
-            self.is_ongoing = own.iter().any(|it| it.is_ongoing);
+            self.is_ongoing = is_ongoing;
         }
     }
 
@@ -139,52 +164,54 @@ impl Episode {
     pub(super) fn descriptions(&self) -> impl Iterator<Item = &Symptom> {
         self.symptoms.iter().map(|it| &it.description)
     }
+}
 
-    /// Returns the number of requests that the symptoms of some kinds have harmed. The signals of
-    /// one service see the same requests, so only the one with the most counts.
-    pub(super) fn harmed_requests(&self, kinds: &[SymptomKind]) -> f64 {
-        let mut by_signal = BTreeMap::<_, BTreeMap<Signal, f64>>::new();
-        for symptom in self.leading_symptoms().filter(|it| !it.is_counted_above) {
-            let Symptom {
-                kind,
-                service,
-                namespace,
-                ..
-            } = &symptom.description;
-            if kinds.contains(kind) {
-                let signals = by_signal.entry((service, namespace, kind)).or_default();
-                *signals.entry(symptom.signal).or_default() += symptom.harm.requests;
-            }
-        }
+/// Returns the episodes of all environments. `find_symptoms` examines the timeline of one.
+pub(super) fn find_episodes<'a>(
+    counts: &TimelineCounts<'a>,
+    find_symptoms: impl Fn(&Timeline<'a>) -> Vec<DetectedSymptom<'a>>,
+) -> Vec<Episode> {
+    let mut found = Vec::<(usize, Episode)>::new();
+    for (number, timeline) in counts.timelines().enumerate() {
+        let episodes = build_episodes(&timeline, find_symptoms(&timeline));
+        found.extend(episodes.into_iter().map(|it| (number, it)));
+    }
 
-        let of_service = |signals: &BTreeMap<Signal, f64>| {
-            // One request can make many calls.
-            let has_requests = signals.keys().any(|it| it.counts_requests());
-            let counted = signals
+    // A service that names no environment shows its symptoms in every timeline.
+    found.sort_by_key(|(_, it)| (!it.is_serious(), it.environment.is_empty()));
+    let mut distinct = Vec::<(usize, Episode)>::new();
+    for (number, episode) in found {
+        let is_repeated = episode.environment.is_empty()
+            && distinct
                 .iter()
-                .filter(|it| it.0.counts_requests() == has_requests);
-            counted.map(|it| *it.1).fold(0.0, f64::max)
-        };
-        by_signal.values().map(of_service).sum()
+                .any(|it| it.0 != number && it.1.shares_symptom_with(&episode));
+        if !is_repeated {
+            distinct.push((number, episode));
+        }
     }
-
-    /// Returns the harm by which incidents are ranked.
-    pub(super) fn total_harm(&self) -> f64 {
-        use SymptomKind::{Errors, Latency, QueueDelay, Traffic};
-        self.harmed_requests(&[Errors, Latency, QueueDelay, Traffic])
-    }
+    distinct.into_iter().map(|it| it.1).collect()
 }
 
 /// Returns the episodes of a timeline that reach into the requested range. Serious ones come first,
 /// and then those with the most evidence.
-pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
-    let symptoms = find_symptoms(timeline);
+pub(super) fn build_episodes<'a>(
+    timeline: &Timeline<'a>,
+    symptoms: Vec<DetectedSymptom<'a>>,
+) -> Vec<Episode> {
     let dependencies = Dependencies::new(timeline, &symptoms);
     let mut groups = group_symptoms(symptoms, &dependencies, timeline.steps.minutes);
     groups.retain(|it| leading(it).any(|it| it.change.steps.end > timeline.steps.history));
 
     let build = |symptoms| build_episode(timeline, symptoms, &dependencies);
-    groups.into_iter().map(build).collect()
+    let mut episodes = Vec::from_iter(groups.into_iter().map(build));
+
+    let serious = episodes.iter().filter(|it| it.is_serious());
+    let onsets = BTreeSet::from_iter(serious.map(|it| it.steps.start));
+    for episode in &mut episodes {
+        let later = episode.steps.start + max_lag(timeline.steps.minutes) + 1;
+        episode.next_onset = onsets.range(later..).next().copied();
+    }
+    episodes
 }
 
 /// Builds the episode of a group of symptoms.
@@ -228,10 +255,16 @@ fn build_episode<'a>(
         .into_iter()
         .filter_map(|it| find_busy_caller(timeline, graph, it, &steps));
 
+    let environments = leading(&symptoms).map(|it| it.subject.environment(timeline));
+    let environment = environments.max().unwrap_or_default().to_owned();
+    let entries = EntryRequests::new(timeline, steps.clone());
+
     sort_for_readers(&mut symptoms, dependencies);
     Episode {
+        environment,
         timeline_steps: timeline.steps,
         is_ongoing,
+        next_onset: None,
         may_be_mix,
         deepest_services,
         health_checks,
@@ -239,7 +272,7 @@ fn build_episode<'a>(
         surges: surges.collect(),
         busy_callers: busy_callers.collect(),
         silences: symptoms.iter().filter_map(|it| it.cause.clone()).collect(),
-        symptoms: describe_symptoms(&symptoms, dependencies),
+        symptoms: describe_symptoms(&symptoms, dependencies, &entries),
         steps,
     }
 }
@@ -249,7 +282,7 @@ fn sort_for_readers<'a>(symptoms: &mut Vec<DetectedSymptom<'a>>, dependencies: &
     // A change that grows in stages is found several times in one series.
     symptoms.sort_by_key(|it| (!it.harm.is_serious, !it.change.is_ongoing));
     let mut seen = BTreeSet::new();
-    symptoms.retain(|it| seen.insert((it.subject.signal, it.subject.service, it.subject.part)));
+    symptoms.retain(|it| seen.insert(it.subject.series()));
 
     let services = BTreeSet::from_iter(symptoms.iter().map(|it| it.subject.service));
     let callers = |service| {
@@ -276,12 +309,11 @@ fn sort_for_readers<'a>(symptoms: &mut Vec<DetectedSymptom<'a>>, dependencies: &
 fn describe_symptoms<'a>(
     symptoms: &[DetectedSymptom<'a>],
     dependencies: &Dependencies<'a>,
+    entries: &EntryRequests<'_, 'a>,
 ) -> Vec<EpisodeSymptom> {
     let describe = |symptom: &DetectedSymptom<'a>| {
-        let is_above = |it: &DetectedSymptom<'a>| {
-            it.subject.signal.kind() == symptom.subject.signal.kind()
-                && dependencies.is_above(it.subject.service, symptom.subject.service)
-        };
+        let callees = dependencies.of(symptom.subject.service).iter();
+        let callees = callees.map(|it| (it.namespace.to_owned(), it.name.to_owned()));
         EpisodeSymptom {
             description: symptom.describe(),
             signal: symptom.subject.signal,
@@ -289,7 +321,8 @@ fn describe_symptoms<'a>(
             steps: symptom.change.steps.clone(),
             is_ongoing: symptom.change.is_ongoing,
             harm: symptom.harm,
-            is_counted_above: leading(symptoms).any(is_above),
+            entry_ratio: entries.ratio(symptom.subject, &dependencies.graph),
+            dependencies: callees.collect(),
             values: symptom.values.clone(),
         }
     };

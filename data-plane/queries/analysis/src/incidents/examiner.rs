@@ -102,14 +102,24 @@ impl<'a> Examiner<'a> {
         })
     }
 
+    /// Limits the request to the episode's environment.
+    fn request_for(&self, episode: &Episode) -> TimelineRequest {
+        let mut request = self.request.clone();
+        if !episode.environment.is_empty() {
+            request.selection.environment = Some(episode.environment.clone());
+        }
+        request
+    }
+
     async fn is_routine(&mut self, episode: &Episode) -> bool {
         let key = EpisodeKey::new(episode);
         if let Some(is_routine) = self.known.is_routine.get(&key) {
             return is_routine;
         }
 
+        let request = self.request_for(episode);
         let is_routine =
-            earlier_days::is_routine(self.context, self.tenants, self.request, episode).await;
+            earlier_days::is_routine(self.context, self.tenants, &request, episode).await;
         self.known.is_routine.insert(key, is_routine);
         is_routine
     }
@@ -135,14 +145,9 @@ impl<'a> Examiner<'a> {
         episode: Episode,
         key: EpisodeKey,
     ) -> Result<(Episode, Vec<TracedCause>), QueryError> {
+        let request = self.request_for(&episode);
         let bytes_read = &self.bytes_read;
-        let response = explain(
-            self.context,
-            self.tenants,
-            self.request,
-            episode,
-            bytes_read,
-        );
+        let response = explain(self.context, self.tenants, &request, episode, bytes_read);
         let response = Box::pin(response).await?;
         let (episode, causes) = response.message;
 

@@ -11,6 +11,7 @@ impl Incident {
         self.symptoms.iter_mut().for_each(Symptom::remove_span_data);
         self.causes.iter_mut().for_each(Cause::remove_span_data);
         self.endpoints.clear();
+        self.environment.clear();
 
         let symptom = self.symptoms.first().map_or("", |it| &it.summary);
         self.summary = format!("{symptom}. The details have expired with the traces.");

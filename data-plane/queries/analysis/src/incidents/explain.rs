@@ -30,6 +30,7 @@ const SAMPLED_MINUTES: u32 = 40;
 pub(super) fn sampled_periods(episode: &Episode) -> [Range<usize>; 2] {
     let length = (SAMPLED_MINUTES / episode.timeline_steps.minutes).max(2) as usize;
     let Range { start, end } = episode.steps;
+    let end = episode.next_onset.map_or(end, |onset| onset.min(end));
     [
         start.saturating_sub(length)..start.saturating_sub(1),
         start..end.min(start + length),

@@ -1,6 +1,8 @@
 //! Episodes with their causes. Two with the same cause are one incident, and one with independent
 //! causes is several.
 
+use std::collections::BTreeSet;
+
 use takt_query::scan::ServiceSelection;
 use takt_trace::services::ServiceName;
 
@@ -8,7 +10,10 @@ use super::anomalies::AnomalyKind;
 use super::causes::TracedCause;
 use super::episodes::{Episode, EpisodeSymptom};
 use super::explain::sampled_periods;
-use super::report::{AffectedEndpoint, CauseKind, Incident, SymptomChart, SymptomKind};
+use super::groups::max_lag;
+use super::report::{
+    AffectedEndpoint, CauseKind, Incident, SymptomChart, SymptomKind, share_environment,
+};
 
 const MAX_SYMPTOMS: usize = 20;
 /// Two episodes with the same cause are one incident if at most this many minutes lie between them.
@@ -52,6 +57,19 @@ impl ExplainedEpisode {
         services.any(|(name, namespace)| selection.includes(ServiceName { name, namespace }))
     }
 
+    /// Returns the names of the nodes whose trouble follows from the first cause. A caller that is
+    /// a cause itself has a fault of its own, but the victim of an overload does not.
+    pub(super) fn effects(&self) -> BTreeSet<String> {
+        let Some((first, others)) = self.causes.split_first() else {
+            return BTreeSet::new();
+        };
+        let mut effects = first.dependents.clone();
+        if first.kind.is_some() {
+            effects.retain(|name| others.iter().all(|it| it.cause.name != *name));
+        }
+        effects
+    }
+
     /// Moves each cause that is independent of the first, with its symptoms, to an episode of its
     /// own. Different teams must repair such faults.
     pub(super) fn split(mut self) -> Vec<Self> {
@@ -59,11 +77,7 @@ impl ExplainedEpisode {
         while let Some(at) = (1..self.causes.len()).find(|at| self.is_independent(*at)) {
             let cause = self.causes.remove(at);
             let first = &self.causes[0];
-            let belongs_to_cause = |it: &mut EpisodeSymptom| {
-                !it.concerns(&first.cause.name)
-                    && (it.concerns(&cause.cause.name)
-                        || (cause.can_explain(it) && !first.can_explain(it)))
-            };
+            let belongs_to_cause = |it: &mut EpisodeSymptom| fit(&cause, it) > fit(first, it);
             let symptoms = self.episode.symptoms.extract_if(.., belongs_to_cause);
             let symptoms = symptoms.collect();
 
@@ -72,6 +86,7 @@ impl ExplainedEpisode {
             self.episode.limit_to_symptoms_of(&first.cause.name);
             parts.push(Self::new(episode, vec![cause]));
         }
+        self.lead_with_fitting_cause();
         parts.insert(0, self);
         parts
     }
@@ -97,21 +112,51 @@ impl ExplainedEpisode {
             (Some(own), Some(theirs)) => own == theirs,
             _ => true,
         };
-        !look_alike && stands_apart(first, other) && stands_apart(other, first)
+        let start_of = |it: &TracedCause| {
+            let symptoms = self.episode.symptoms_of(&it.cause.name);
+            symptoms.into_iter().map(|it| it.steps.start).min()
+        };
+        let lag = max_lag(self.episode.timeline_steps.minutes);
+        let starts = start_of(first).zip(start_of(other));
+        let begin_apart = starts.is_some_and(|(own, theirs)| own.abs_diff(theirs) > lag);
+
+        (!look_alike || begin_apart) && stands_apart(first, other) && stands_apart(other, first)
     }
 
-    /// Puts a symptom first that the first cause can explain. If two faults begin together, the
-    /// other symptoms can belong to the other fault.
-    fn lead_with_explained_symptom(&mut self) {
-        let Some(cause) = self.causes.first() else {
-            return;
+    /// Whether a cause can explain a symptom, and no unrelated cause explains it better. A slow
+    /// service can make its callers time out, but is not to blame if another service fails.
+    fn explains(&self, cause: &TracedCause, symptom: &EpisodeSymptom) -> bool {
+        let is_better = |other: &TracedCause| {
+            other.can_explain(symptom)
+                && other.has_kind_of(symptom)
+                && !cause.dependents.contains(&other.cause.name)
         };
+        cause.can_explain(symptom)
+            && (cause.has_kind_of(symptom) || !self.causes.iter().any(is_better))
+    }
+
+    /// Returns the position of the first leading symptom that the first cause explains.
+    fn find_explained_symptom(&self) -> Option<usize> {
+        let cause = self.causes.first()?;
         let is_serious = self.episode.is_serious();
-        let symptoms = &mut self.episode.symptoms;
-        let is_explained =
-            |it: &EpisodeSymptom| it.harm.is_serious == is_serious && cause.can_explain(it);
-        if let Some(at) = symptoms.iter().position(is_explained) {
-            symptoms[..=at].rotate_right(1);
+        let mut symptoms = self.episode.symptoms.iter();
+        symptoms.position(|it| it.harm.is_serious == is_serious && self.explains(cause, it))
+    }
+
+    /// Puts the cause of the first symptom first, if the first cause explains no leading symptom.
+    fn lead_with_fitting_cause(&mut self) {
+        let symptom = &self.episode.symptoms[0];
+        let fitting = self.causes.iter().position(|it| self.explains(it, symptom));
+        if let (None, Some(at)) = (self.find_explained_symptom(), fitting) {
+            self.causes[..=at].rotate_right(1);
+        }
+    }
+
+    /// Puts a symptom first that the first cause explains. If two faults begin together, the other
+    /// symptoms can belong to the other fault.
+    fn lead_with_explained_symptom(&mut self) {
+        if let Some(at) = self.find_explained_symptom() {
+            self.episode.symptoms[..=at].rotate_right(1);
         }
     }
 
@@ -121,7 +166,7 @@ impl ExplainedEpisode {
         let steps = episode.timeline_steps;
         let [baseline, _] = sampled_periods(episode);
         let first_charted = steps.history.min(baseline.start);
-        let count = |kinds: &[SymptomKind]| to_count(episode.harmed_requests(kinds));
+        let count = |kind: SymptomKind| to_count(episode.harmed_requests(kind));
 
         let first = &episode.symptoms[0];
         let symptom = &first.description.summary;
@@ -134,18 +179,18 @@ impl ExplainedEpisode {
             .causes
             .iter()
             .any(|it| it.cause.kind == CauseKind::Consumer);
-        let waiting = has_stopped_consumer.then(|| count(&[SymptomKind::Traffic]));
+        let waiting = has_stopped_consumer.then(|| count(SymptomKind::Traffic));
 
         Incident {
             id: None,
             accepted: None,
+            environment: episode.environment.clone(),
             start: steps.start_of(episode.steps.start),
             end: (!episode.is_ongoing).then(|| steps.start_of(episode.steps.end)),
             baseline_start: steps.start_of(baseline.start),
             summary,
-            failed_requests: count(&[SymptomKind::Errors]),
-            delayed_requests: count(&[SymptomKind::Latency, SymptomKind::QueueDelay])
-                .max(waiting.unwrap_or(0)),
+            failed_requests: count(SymptomKind::Errors),
+            delayed_requests: to_count(episode.delayed_requests()).max(waiting.unwrap_or(0)),
             symptoms: episode.descriptions().take(MAX_SYMPTOMS).cloned().collect(),
             endpoints: affected_endpoints(episode),
             chart: SymptomChart {
@@ -158,6 +203,9 @@ impl ExplainedEpisode {
 
     /// Whether two episodes belong to one fault.
     fn is_same_fault(&self, other: &Self) -> bool {
+        if !share_environment(&self.episode.environment, &other.episode.environment) {
+            return false;
+        }
         // The two kinds page different teams, so missing spans must not hide a real fault.
         if other.episode.is_serious() && self.is_missing_telemetry() != other.is_missing_telemetry()
         {
@@ -167,7 +215,9 @@ impl ExplainedEpisode {
         let pause = max_pause(&self.episode);
         let is_within = |pause| are_within(&self.episode, &other.episode, pause);
         match (self.causes.first(), other.causes.first()) {
-            (Some(own), Some(theirs)) => own.cause.is_same_as(&theirs.cause) && is_within(pause),
+            (Some(own), Some(theirs)) => {
+                own.cause.is_same_fault_as(&theirs.cause) && is_within(pause)
+            }
             _ if recurs(&self.episode, &other.episode, pause) => true,
             (Some(_), None) => is_within(0) && is_part_of(&other.episode, &self.episode, pause),
             (None, Some(_)) => is_within(0) && is_part_of(&self.episode, &other.episode, pause),
@@ -195,7 +245,11 @@ impl ExplainedEpisode {
         for symptom in other.episode.symptoms {
             match symptoms.iter_mut().find(|it| it.is_same_as(&symptom)) {
                 Some(same) if same.signal == symptom.signal => {
-                    same.harm.requests += symptom.harm.requests;
+                    // A change that grows in stages is found several times, with the same requests.
+                    same.harm.requests = match same.overlaps(&symptom) {
+                        true => same.harm.requests.max(symptom.harm.requests),
+                        false => same.harm.requests + symptom.harm.requests,
+                    };
                 }
                 Some(_) => {}
                 None => symptoms.push(symptom),
@@ -212,6 +266,16 @@ pub(super) fn add_episode(list: &mut Vec<ExplainedEpisode>, new: ExplainedEpisod
     } else if !(new.causes.is_empty() && new.episode.may_be_mix) {
         list.push(new);
     }
+}
+
+/// Orders the causes to which a symptom can belong. The greatest one fits best.
+fn fit(cause: &TracedCause, symptom: &EpisodeSymptom) -> [bool; 3] {
+    let can_explain = cause.can_explain(symptom);
+    [
+        symptom.concerns(&cause.cause.name),
+        can_explain && cause.has_kind_of(symptom),
+        can_explain,
+    ]
 }
 
 fn affected_endpoints(episode: &Episode) -> Vec<AffectedEndpoint> {
@@ -251,9 +315,9 @@ fn recurs(one: &Episode, other: &Episode, pause: usize) -> bool {
 }
 
 /// Whether an episode without a cause of its own can be an effect of `whole`. It must not last much longer.
-fn is_part_of(part: &Episode, whole: &Episode, max_lag: usize) -> bool {
+fn is_part_of(part: &Episode, whole: &Episode, lag: usize) -> bool {
     are_related(part, whole)
-        && part.steps.end <= whole.steps.end + max_lag
+        && part.steps.end <= whole.steps.end + lag
         && (whole.is_ongoing || !part.is_ongoing)
 }
 

@@ -39,6 +39,19 @@ impl<N: Ord + Copy> CallGraph<N> {
         found
     }
 
+    /// Returns the nodes that call `to`, directly or indirectly, through nodes that pass `is_included`.
+    pub(super) fn dependents(&self, to: N, is_included: impl Fn(N) -> bool) -> BTreeSet<N> {
+        let mut found = BTreeSet::new();
+        let mut pending = vec![to];
+        while let Some(node) = pending.pop() {
+            pending.extend(
+                self.callers(node)
+                    .filter(|it| is_included(*it) && found.insert(*it)),
+            );
+        }
+        found
+    }
+
     /// Whether two nodes have a direct caller or callee in common.
     pub(super) fn are_siblings(&self, one: N, other: N) -> bool {
         [&self.callers, &self.callees].into_iter().any(|edges| {

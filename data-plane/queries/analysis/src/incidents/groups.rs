@@ -67,6 +67,11 @@ impl<'a> Dependencies<'a> {
     }
 }
 
+/// Returns the number of steps by which the starts of symptoms can differ if they begin together.
+pub(super) fn max_lag(step_minutes: u32) -> usize {
+    (MAX_LAG_MINUTES / step_minutes).max(1) as usize
+}
+
 /// Returns the groups of symptoms. Within a group, and among groups, serious symptoms come first,
 /// and then those with the most evidence.
 pub(super) fn group_symptoms<'a>(
@@ -74,7 +79,7 @@ pub(super) fn group_symptoms<'a>(
     dependencies: &Dependencies<'a>,
     step_minutes: u32,
 ) -> Vec<Vec<DetectedSymptom<'a>>> {
-    let lag = (MAX_LAG_MINUTES / step_minutes).max(1) as usize;
+    let lag = max_lag(step_minutes);
     let effect_lag = (MAX_EFFECT_MINUTES / step_minutes).max(1) as usize;
     remove_redundant_totals(&mut symptoms, effect_lag);
     symptoms.sort_by(DetectedSymptom::cmp_by_priority);

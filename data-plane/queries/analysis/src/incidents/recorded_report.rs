@@ -8,11 +8,11 @@ use takt_query::{QueryError, QueryResponse, RequestContext};
 use super::HISTORY_MINUTES;
 use super::examiner::MAX_MINOR_CHANGES;
 use super::records::IncidentRecords;
-use super::report::{Incident, IncidentReport, SymptomChart};
+use super::report::{Incident, IncidentReport, SymptomChart, share_environment};
 use crate::status_and_message;
 use crate::timeline::{Steps, TimelineRequest};
 
-const RECORD_STEP_SECONDS: u64 = 60;
+pub(super) const RECORD_STEP_SECONDS: u64 = 60;
 
 impl IncidentReport {
     /// Returns the report for a time range that background detection has examined. `detected` has
@@ -113,6 +113,13 @@ impl IncidentReport {
             let Some(recorded) = at.and_then(|at| records.incidents().nth(at)) else {
                 continue;
             };
+            // A fault can recover in the tenant's whole traffic, and last in a small part of it.
+            let has_recovered =
+                recorded.accepted.is_none() && recorded.end.is_some_and(|end| end <= self.end);
+            if has_recovered && incident.end.is_none() {
+                continue;
+            }
+
             incident.id.clone_from(&recorded.id);
             if recorded.accepted.is_some() {
                 incident.accepted.clone_from(&recorded.accepted);
@@ -123,28 +130,29 @@ impl IncidentReport {
         self.incidents.sort_by_key(|it| it.end.is_some());
     }
 
-    /// Lists the open records that detection no longer finds ongoing, or takes for a part of an
-    /// accepted incident. They may concern spans that the report leaves out. Lists only those for
-    /// which `is_wanted` returns true, and returns whether there are any.
+    /// Lists the open records with the IDs in `wanted`, if detection no longer finds them ongoing,
+    /// or takes them for a part of an accepted incident.
     pub fn add_undetected_records(
         &mut self,
         records: &IncidentRecords,
         selection: &ServiceSelection,
-        is_wanted: impl Fn(&Incident) -> bool,
-    ) -> bool {
+        wanted: &[String],
+    ) {
         let undetectable = Vec::from_iter(records.beyond_detection(self.end));
-        let open = records.incidents().filter(|it| {
-            it.end.is_none() && (undetectable.contains(it) || self.is_hidden_by_acceptance(it))
-        });
-        let wanted = open.filter(|it| is_wanted(it));
-        let open = Vec::from_iter(wanted.filter_map(|it| self.select(it, selection)));
-        let has_any = !open.is_empty();
+        let is_missing = |recorded: &Incident| {
+            let mut ongoing = self.incidents.iter().filter(|it| it.end.is_none());
+            recorded.end.is_none()
+                && recorded.id.as_ref().is_some_and(|id| wanted.contains(id))
+                && ongoing.all(|it| it.id != recorded.id)
+                && (undetectable.contains(&recorded) || self.is_hidden_by_acceptance(recorded))
+        };
+        let missing = records.incidents().filter(|it| is_missing(it));
+        let open = Vec::from_iter(missing.filter_map(|it| self.select(it, selection)));
 
         self.incidents
             .retain(|computed| open.iter().all(|it| it.id != computed.id));
         self.incidents.extend(open);
         self.incidents.sort_by_key(|it| it.end.is_some());
-        has_any
     }
 
     /// Whether the report has a record's first symptom only in an accepted incident.
@@ -175,14 +183,17 @@ impl IncidentReport {
 }
 
 /// Whether a computed incident can stand for its record. It has counted the latest spans, but it
-/// knows neither an acceptance nor a baseline from before the time that it has read.
+/// knows no acceptance, no established cause, and no baseline from before the time that it has read.
 fn is_better(computed: &Incident, recorded: &Incident) -> bool {
-    recorded.accepted.is_none() && computed.baseline_start <= recorded.start
+    recorded.accepted.is_none()
+        && computed.baseline_start <= recorded.start
+        && recorded.agrees_with(computed)
 }
 
 fn includes(incident: &Incident, minor: &Incident) -> bool {
     let has_symptom = |own| incident.symptoms.iter().any(|it| it.is_like(own));
     incident.id.is_some()
+        && share_environment(&incident.environment, &minor.environment)
         && incident.overlaps(minor.start, minor.end.unwrap_or(u64::MAX))
         && minor.symptoms.first().is_some_and(has_symptom)
 }

@@ -2,6 +2,9 @@
 //!
 //! Times are Unix seconds. A record is *open* until its incident has an end.
 
+mod acceptance;
+mod matching;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash as _, Hasher as _};
 
@@ -9,10 +12,12 @@ use chrono::DateTime;
 use fnv::FnvHasher;
 use serde::{Deserialize, Serialize};
 
+pub use self::acceptance::AcceptError;
+use self::matching::{has_established_cause, has_same_first_cause, is_same_incident};
 use super::HISTORY_MINUTES;
 use super::baselines::{FrozenBaseline, MAX_BASELINES};
-use super::detector::Findings;
-use super::report::{Acceptance, CauseKind, Incident};
+use super::detector::{Detection, Findings};
+use super::report::{CauseKind, Incident};
 use crate::timeline::Timeline;
 
 /// Maximum number of a tenant's records. The oldest closed ones are removed first.
@@ -23,11 +28,9 @@ pub(super) const MAX_SHIFT: u64 = 10 * 60;
 const REVISED_AFTER_END: u64 = 10 * 60;
 /// The age beyond which detection no longer reads an incident's whole baseline.
 const MAX_REVISED_AGE: u64 = HISTORY_MINUTES as u64 * 60;
-/// A start that precedes the examined hour can move forward by this much. A later one means that
-/// the incident's first episode is no longer examined.
+/// Later detections can move a start by this much, once it precedes the examined hour or has an
+/// established cause. A larger shift means that they describe another episode.
 const MAX_LATE_SHIFT: u64 = 3 * 60;
-/// A change must have lasted this long before a user can have seen and accepted it.
-const MIN_VISIBLE_AGE: u64 = 3 * 60;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct IncidentRecord {
@@ -44,16 +47,10 @@ pub(super) struct IncidentRecord {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct IncidentRecords(Vec<IncidentRecord>);
 
-/// The reason why an incident cannot be accepted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AcceptError {
-    NotFound,
-    HasEnded,
-}
-
-/// A name in the baselines of a record.
+/// A name that identifies the time series which a record watches.
 #[derive(Debug, Clone, Copy)]
 pub enum WatchedName<'a> {
+    Environment(&'a str),
     Service(&'a str),
     Namespace(&'a str),
     Endpoint(&'a str),
@@ -83,11 +80,12 @@ impl IncidentRecords {
         Self(recent.cloned().collect())
     }
 
-    /// Returns each incident with the names of the services and endpoints whose recovery ends it.
+    /// Returns each incident with the names of the environment, services and endpoints whose recovery ends it.
     pub fn with_watched_names(&self) -> impl Iterator<Item = (&Incident, Vec<WatchedName<'_>>)> {
         self.0.iter().map(|record| {
             let names = record.baselines.iter().flat_map(FrozenBaseline::names);
-            (&record.incident, names.collect())
+            let environment = WatchedName::Environment(&record.incident.environment);
+            (&record.incident, names.chain([environment]).collect())
         })
     }
 
@@ -108,51 +106,29 @@ impl IncidentRecords {
         self.0.retain_mut(|it| keep(&mut it.incident));
     }
 
-    /// Ends an open record. If it is already accepted, returns the earlier acceptance.
-    ///
-    /// # Errors
-    /// Fails if there is no such record, or its symptoms have recovered.
-    pub fn accept(&mut self, id: &str, acceptance: Acceptance) -> Result<Acceptance, AcceptError> {
-        let mut incidents = self.0.iter_mut().map(|it| &mut it.incident);
-        let incident = incidents.find(|it| it.id.as_deref() == Some(id));
-        let incident = incident.ok_or(AcceptError::NotFound)?;
-        if let Some(earlier) = &incident.accepted {
-            return Ok(earlier.clone());
-        }
-        if incident.end.is_some() {
-            return Err(AcceptError::HasEnded);
-        }
-
-        incident.end = Some((acceptance.at / 60 * 60).max(incident.start + 60));
-        Ok(incident.accepted.insert(acceptance).clone())
+    /// Returns the environments of the open records.
+    pub(super) fn open_environments(&self) -> BTreeSet<&str> {
+        let open = self.incidents().filter(|it| it.end.is_none());
+        open.map(|it| it.environment.as_str()).collect()
     }
 
-    /// Whether a user has accepted the symptoms of an episode that begins at `start`.
-    pub(super) fn has_accepted(&self, start: u64, symptoms: &[FrozenBaseline]) -> bool {
-        self.0.iter().any(|record| {
-            let incident = &record.incident;
-            let watched = symptoms.iter().filter(|it| record.watches(it)).count();
-            // The record of a wide incident watches only some of its symptoms.
-            let is_wide =
-                record.baselines.len() == MAX_BASELINES && start <= incident.start + MAX_SHIFT;
-
-            acceptance_covers(incident, start)
-                && incident.start <= start + MAX_SHIFT
-                && watched > 0
-                && (is_wide || watched == symptoms.len())
-        })
-    }
-
-    /// Returns the ends of the open records whose symptoms have all recovered, by their IDs.
-    pub(super) fn find_recoveries(&self, timeline: &Timeline<'_>) -> BTreeMap<String, u64> {
+    fn open_in(&self, environment: &str) -> impl Iterator<Item = &IncidentRecord> {
         let open = self.0.iter().filter(|it| it.incident.end.is_none());
+        open.filter(move |it| it.incident.environment == environment)
+    }
+
+    /// Returns the ends of the open records of the timeline's environment whose symptoms have all
+    /// recovered, by their IDs.
+    pub(super) fn find_recoveries(&self, timeline: &Timeline<'_>) -> BTreeMap<String, u64> {
+        let open = self.open_in(&timeline.environment);
         open.filter_map(|it| Some((it.incident.id.clone()?, it.recovery_time(timeline)?)))
             .collect()
     }
 
-    /// Returns the IDs of the open records with a symptom that still harms requests.
+    /// Returns the IDs of the open records of the timeline's environment with a symptom that still
+    /// harms requests.
     pub(super) fn find_persisting(&self, timeline: &Timeline<'_>) -> BTreeSet<String> {
-        let open = self.0.iter().filter(|it| it.incident.end.is_none());
+        let open = self.open_in(&timeline.environment);
         open.filter(|it| it.persists(timeline))
             .filter_map(|it| it.incident.id.clone())
             .collect()
@@ -167,14 +143,16 @@ impl IncidentRecords {
 
     /// Opens, revises and ends records.
     pub fn apply(&mut self, findings: &Findings) {
-        let detected = Vec::from_iter(findings.incidents.iter().map(|it| &it.incident));
-        let matches = self.match_records(&detected);
+        let detections = &findings.incidents;
+        let detected = Vec::from_iter(detections.iter().map(|it| &it.record.incident));
+        let matches = self.match_detections(&detected, |at, it| detections[at].is_upstream_of(it));
         let mut recoveries = findings.recoveries.clone();
 
-        for (found, at) in findings.incidents.iter().zip(matches) {
+        for (detection, at) in detections.iter().zip(matches) {
+            let found = &detection.record;
             match at.map(|at| &mut self.0[at]) {
                 Some(record) => {
-                    let is_revised = record.revise(found, findings);
+                    let is_revised = record.revise(detection, findings);
                     if is_revised || found.incident.end.is_none() {
                         recoveries.retain(|id, _| Some(id) != record.incident.id.as_ref());
                     }
@@ -191,23 +169,6 @@ impl IncidentRecords {
             incident.end = incident.end.or_else(|| recovery.copied());
         }
         self.remove_oldest();
-    }
-
-    /// Returns the position of each incident's record. No two incidents get the same record.
-    pub(super) fn match_records(&self, incidents: &[&Incident]) -> Vec<Option<usize>> {
-        let mut matches = vec![None; incidents.len()];
-        for is_match in [has_same_cause, has_same_symptom] {
-            for (number, incident) in incidents.iter().enumerate() {
-                let candidates = self.incidents().enumerate().filter(|(at, recorded)| {
-                    !matches.contains(&Some(*at))
-                        && can_continue(recorded, incident)
-                        && is_match(recorded, incident)
-                });
-                let nearest = candidates.min_by_key(|(_, it)| it.start.abs_diff(incident.start));
-                matches[number] = matches[number].or_else(|| nearest.map(|it| it.0));
-            }
-        }
-        matches
     }
 
     fn open(&mut self, mut record: IncidentRecord) {
@@ -234,7 +195,7 @@ impl IncidentRecord {
 
     /// Whether a detected incident has this record's cause or symptoms.
     pub(super) fn describes(&self, detected: &Incident) -> bool {
-        has_same_cause(&self.incident, detected) || has_same_symptom(&self.incident, detected)
+        is_same_incident(&self.incident, detected)
     }
 
     pub(super) fn persists(&self, timeline: &Timeline<'_>) -> bool {
@@ -255,8 +216,10 @@ impl IncidentRecord {
     }
 
     /// Takes over a newer detection of the same incident. Returns whether it has replaced the
-    /// description and the end. It has not if it compares the symptoms with a later baseline.
-    fn revise(&mut self, found: &Self, findings: &Findings) -> bool {
+    /// description and the end. It has not if it compares the symptoms with a later baseline, or
+    /// would displace an established cause.
+    fn revise(&mut self, detection: &Detection, findings: &Findings) -> bool {
+        let found = &detection.record;
         let now = findings.end;
         let is_ongoing = found.incident.end.is_none();
         let has_long_ended = self
@@ -288,56 +251,27 @@ impl IncidentRecord {
         };
         let has_same_baseline = found.incident.start <= self.incident.start + max_shift
             && now <= self.incident.start + MAX_REVISED_AGE;
-        if has_same_baseline {
-            self.incident = Incident {
-                id: self.incident.id.take(),
-                ..found.incident.clone()
-            };
-        } else if is_ongoing {
-            self.incident.end = None;
+        let is_settled =
+            has_established_cause(&self.incident) && !detection.is_upstream_of(&self.incident);
+        let displaces_cause = is_settled && !has_same_first_cause(&self.incident, &found.incident);
+        if !has_same_baseline || displaces_cause {
+            if is_ongoing {
+                self.incident.end = None;
+            }
+            return false;
         }
-        has_same_baseline
+
+        let mut revised = found.incident.clone();
+        revised.id = self.incident.id.take();
+        if revised.environment.is_empty() {
+            revised.environment.clone_from(&self.incident.environment);
+        }
+        if is_settled && revised.start + MAX_LATE_SHIFT < self.incident.start {
+            revised.start = self.incident.start;
+        }
+        self.incident = revised;
+        true
     }
-}
-
-/// Whether the user who accepted a record can have known of a change that begins at `start`.
-fn acceptance_covers(recorded: &Incident, start: u64) -> bool {
-    recorded.accepted.as_ref().is_some_and(|acceptance| {
-        let is_recorded = start <= acceptance.at.min(recorded.start + MAX_LATE_SHIFT);
-        is_recorded || start + MIN_VISIBLE_AGE <= acceptance.at
-    })
-}
-
-/// Whether the period of a detected incident can be that of a recorded one, or its continuation.
-fn can_continue(recorded: &Incident, detected: &Incident) -> bool {
-    let is_close = recorded.start.abs_diff(detected.start) <= MAX_SHIFT;
-    let begins_in_time = match &recorded.accepted {
-        Some(_) => acceptance_covers(recorded, detected.start),
-        None => is_close || recorded.end.is_none_or(|end| detected.start <= end),
-    };
-    begins_in_time && detected.end.is_none_or(|end| recorded.start <= end)
-}
-
-/// Whether both incidents blame the same part of the system. If a service has long been slow and
-/// then begins to fail, that is another fault.
-fn has_same_cause(recorded: &Incident, detected: &Incident) -> bool {
-    let is_close = recorded.start.abs_diff(detected.start) <= MAX_SHIFT;
-    let mut kinds = recorded.symptoms.iter().map(|it| it.kind);
-    let first_kind = detected.symptoms.first().map(|it| it.kind);
-
-    let causes = recorded.causes.first().zip(detected.causes.first());
-    causes.is_some_and(|(own, theirs)| own.is_same_as(theirs))
-        && recorded.is_missing_telemetry() == detected.is_missing_telemetry()
-        && (is_close || kinds.any(|it| Some(it) == first_kind))
-}
-
-/// Whether both incidents have a symptom in common. A later incident with a cause of its own is
-/// another fault, which must page again.
-fn has_same_symptom(recorded: &Incident, detected: &Incident) -> bool {
-    let is_close = recorded.start.abs_diff(detected.start) <= MAX_SHIFT;
-    let mut symptoms = recorded.symptoms.iter();
-    (is_close || detected.causes.is_empty())
-        && symptoms.any(|own| detected.symptoms.iter().any(|it| it.is_like(own)))
 }
 
 /// Derives an ID from the incident, so that two processes which detect it choose the same one.
@@ -347,7 +281,7 @@ fn new_id(incident: &Incident, attempt: u32) -> String {
     let service = incident.symptoms.first().map(|it| &it.service);
 
     let mut hasher = FnvHasher::default();
-    (attempt, service, incident.start).hash(&mut hasher);
+    (attempt, service, incident.start, &incident.environment).hash(&mut hasher);
     format!(
         "{}-{:06x}",
         start.format("%Y%m%d-%H%M"),

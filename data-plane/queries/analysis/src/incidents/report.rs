@@ -33,6 +33,9 @@ pub struct Incident {
     pub id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
+    /// Empty if the affected services name no environment. The incident then belongs to all.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub environment: String,
     /// The start of the first affected step. It can be before the requested range.
     pub start: u64,
     /// Absent if the incident lasts until the end of the range.
@@ -43,7 +46,7 @@ pub struct Incident {
     /// One sentence with the first symptom and the first cause, or with the words "no clear cause".
     pub summary: String,
     /// The estimated numbers of requests and messages that failed or were delayed, beyond the usual
-    /// ones. They are counted in the affected services that are closest to the users.
+    /// ones. Each counts once, in the affected service that is closest to the users.
     pub failed_requests: u64,
     pub delayed_requests: u64,
     /// The changes that were detected, starting with the one that is closest to the users. Never empty.
@@ -187,6 +190,11 @@ pub struct Condition {
     pub value: String,
 }
 
+/// Whether two environments can have the same spans. An empty name stands for all environments.
+pub(super) fn share_environment(one: &str, other: &str) -> bool {
+    one == other || one.is_empty() || other.is_empty()
+}
+
 impl Incident {
     /// Whether spans are missing, and nothing shows that the application has a fault.
     #[must_use]
@@ -195,8 +203,14 @@ impl Incident {
         first.is_some_and(|it| it.kind == CauseKind::Telemetry)
     }
 
-    /// Whether a selected service has a symptom or is a cause.
+    /// Whether the incident is in the selected environment, and a selected service has a symptom or
+    /// is a cause.
     pub(super) fn involves(&self, selection: &ServiceSelection) -> bool {
+        let environment = selection.environment.as_deref().unwrap_or_default();
+        if !share_environment(&self.environment, environment) {
+            return false;
+        }
+
         let affected = self.symptoms.iter().map(|it| (&it.service, &it.namespace));
         let causes = self.causes.iter().map(|it| (&it.name, &it.namespace));
         let mut services = affected.chain(causes);
@@ -210,6 +224,11 @@ impl Incident {
 }
 
 impl Symptom {
+    /// Whether the symptom shows in the node that a cause blames, or in the calls to it.
+    pub(super) fn concerns(&self, cause: &Cause) -> bool {
+        self.service == cause.name || self.dependency.as_ref() == Some(&cause.name)
+    }
+
     /// Whether both symptoms have the same kind, in the same service and endpoint.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.kind == other.kind
@@ -241,6 +260,16 @@ impl Cause {
         let text = Vec::from_iter(conditions.iter().map(describe)).join(" and ");
         self.summary = format!("{} when {text}.", self.summary.trim_end_matches('.'));
         self.details.conditions = conditions;
+    }
+
+    /// Whether both causes blame the same node, and not for different errors.
+    pub(super) fn is_same_fault_as(&self, other: &Self) -> bool {
+        let errors = self
+            .details
+            .exception
+            .as_ref()
+            .zip(other.details.exception.as_ref());
+        self.is_same_as(other) && errors.is_none_or(|(own, theirs)| own == theirs)
     }
 
     /// Whether both causes blame the same service, backend or location.

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
-use takt_query::scan::ServiceMapNodeId;
+use takt_query::scan::{ANY_ENDPOINT, ServiceMapNodeId};
 use takt_trace::rollup::tally;
 use takt_trace::services::NodeKind;
 
@@ -11,7 +11,7 @@ use super::changes::Change;
 use super::report::{Cause, CauseKind, Symptom, SymptomKind};
 use super::text::{duration, error_name, number, percent};
 use crate::harm::Harm;
-use crate::timeline::StepCounts;
+use crate::timeline::{StepCounts, Timeline};
 
 /// A quantity that is tested for changes. Incident records store these names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -113,6 +113,21 @@ pub(super) struct Subject<'a> {
     pub(super) dependency_kind: Option<NodeKind>,
 }
 
+impl<'a> Subject<'a> {
+    /// Identifies the time series.
+    pub(super) fn series(self) -> (Signal, ServiceMapNodeId<'a>, &'a str) {
+        (self.signal, self.service, self.part)
+    }
+
+    /// Returns the timeline's environment if the service or its callee names that, or else an
+    /// empty string.
+    pub(super) fn environment<'t>(self, timeline: &'t Timeline<'a>) -> &'t str {
+        let is_member = timeline.members.contains(self.service.name)
+            || (self.signal.has_callee() && timeline.members.contains(self.part));
+        if is_member { &timeline.environment } else { "" }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct DetectedSymptom<'a> {
     pub(super) subject: Subject<'a>,
@@ -183,7 +198,7 @@ impl DetectedSymptom<'_> {
             kind: signal.kind(),
             service: name.to_owned(),
             namespace: service.namespace.to_owned(),
-            endpoint: signal.has_endpoint().then(|| part.to_owned()),
+            endpoint: (signal.has_endpoint() && part != ANY_ENDPOINT).then(|| part.to_owned()),
             dependency: signal.has_dependency().then(|| part.to_owned()),
             dependency_kind: dependency_kind.map(CauseKind::from),
             summary,

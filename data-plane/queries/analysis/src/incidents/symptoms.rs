@@ -10,7 +10,7 @@ use super::series::{duration_sums, failure_rates, median_seconds, rates, request
 use super::seriousness::{self, HarmAssessor, MAX_REMAINING_TRAFFIC};
 use super::signals::{DetectedSymptom, Signal, Subject};
 use super::silence::{self, TenantTraffic};
-use crate::harm::{Delay, FAILURES, Harm, HarmLimit};
+use crate::harm::{Delay, FAILURES, Harm, HarmLimit, grown_fraction};
 use crate::harm::{NOTICEABLE_DELAY, QUEUE_DELAY, REJECTIONS, SEVERE_DELAY};
 use crate::health_checks::is_health_check;
 use crate::timeline::{Series, StepCounts, Steps, Timeline};
@@ -48,6 +48,8 @@ struct Detector<'t, 'a> {
     steps: Steps,
     /// The first step in which any service has a request.
     first_step: usize,
+    /// The lowest and the highest number of steps in a baseline.
+    baseline_steps: (usize, usize),
     /// The number of series of each signal that were tested.
     tests: BTreeMap<Signal, f64>,
     /// Computed when the first loss of traffic is found.
@@ -56,10 +58,31 @@ struct Detector<'t, 'a> {
 
 /// Returns all changes for the worse in a timeline, with their harm.
 pub(super) fn find_symptoms<'a>(timeline: &Timeline<'a>) -> Symptoms<'a> {
+    test_timeline(timeline, baseline_steps(timeline.steps))
+}
+
+/// Returns the changes from the level that a series has had since `step`. That level is the result
+/// of a known change, so it is a baseline as soon as it has lasted as long as a change must.
+pub(super) fn find_symptoms_since<'a>(timeline: &Timeline<'a>, step: usize) -> Symptoms<'a> {
+    let (_, max_baseline) = baseline_steps(timeline.steps);
+    let min_baseline = min_change_steps(timeline.steps);
+    test_timeline(&timeline.since(step), (min_baseline, max_baseline))
+}
+
+fn baseline_steps(steps: Steps) -> (usize, usize) {
+    if steps.minutes == 1 { (5, 60) } else { (3, 12) }
+}
+
+fn min_change_steps(steps: Steps) -> usize {
+    if steps.minutes == 1 { 2 } else { 1 }
+}
+
+fn test_timeline<'a>(timeline: &Timeline<'a>, baseline_steps: (usize, usize)) -> Symptoms<'a> {
     let mut detector = Detector {
         timeline,
         steps: timeline.steps,
         first_step: timeline.first_step(),
+        baseline_steps,
         tests: BTreeMap::new(),
         tenant: None,
     };
@@ -155,7 +178,7 @@ impl<'a> Detector<'_, 'a> {
                 dependency_kind: None,
             };
             let errors = failure_rates(requests, &group.all.by_step(self.steps));
-            found.extend(self.test_rate(subject, Distribution::Poisson, &errors, MIN_ADDED_RATE));
+            found.extend(self.test_rate(subject, &errors, MIN_ADDED_RATE));
             all.add(&group.all);
         }
 
@@ -167,7 +190,7 @@ impl<'a> Detector<'_, 'a> {
 
     /// Whether the gain of a symptom can show in `total`, of which the symptom measures a part.
     fn shows_in_total(&self, symptom: &DetectedSymptom<'a>, total: &[Sums]) -> bool {
-        let (_, max_baseline) = self.baseline_steps();
+        let (_, max_baseline) = self.baseline_steps;
         let change = &symptom.change;
         let start = change.steps.start;
         let during = sum(&total[change.steps.clone()]);
@@ -215,7 +238,7 @@ impl<'a> Detector<'_, 'a> {
                 let min_added = MIN_ADDED_FRACTION * request_seconds.max(MIN_ADDED_SECONDS)
                     / median_seconds(&calls);
                 let more = subject(Signal::CallsPerRequest);
-                found.extend(self.test_rate(more, Distribution::Poisson, &per_request, min_added));
+                found.extend(self.test_rate(more, &per_request, min_added));
             }
         }
         found
@@ -245,7 +268,11 @@ impl<'a> Detector<'_, 'a> {
     ) -> Symptoms<'a> {
         let count_failures = subject.signal.failure_counter();
         let series = rates(steps, |at| count_failures(&steps[at]).min(steps[at].total));
-        let mut found = self.test_rate(subject, Distribution::Binomial, &series, MIN_ADDED_RATE);
+        let is_worse = |before: Sums, during: Sums| {
+            let usual = before.mean();
+            during.mean() >= grown_fraction(usual, MIN_GROWTH).max(usual + MIN_ADDED_RATE)
+        };
+        let mut found = self.test(subject, Distribution::Binomial, &series, is_worse);
         for symptom in &mut found {
             let assessor = self.assessor(symptom, steps);
             symptom.harm = assessor.harm_of_failures(limit, count_failures);
@@ -253,15 +280,9 @@ impl<'a> Detector<'_, 'a> {
         found
     }
 
-    fn test_rate(
-        &mut self,
-        subject: Subject<'a>,
-        distribution: Distribution,
-        series: &[Sums],
-        min_added: f64,
-    ) -> Symptoms<'a> {
+    fn test_rate(&mut self, subject: Subject<'a>, series: &[Sums], min_added: f64) -> Symptoms<'a> {
         let is_worse = |before, during| has_grown(before, during, min_added);
-        self.test(subject, distribution, series, is_worse)
+        self.test(subject, Distribution::Poisson, series, is_worse)
     }
 
     /// Tests whether typical durations grew, and whether very long ones became more frequent.
@@ -343,7 +364,7 @@ impl<'a> Detector<'_, 'a> {
     }
 
     fn was_busy(&self, symptom: &DetectedSymptom<'a>, series: &[Sums]) -> bool {
-        let (_, max_baseline) = self.baseline_steps();
+        let (_, max_baseline) = self.baseline_steps;
         let start = symptom.change.steps.start;
         let earlier = &series[start.saturating_sub(max_baseline).max(self.first_step)..start];
         let busy = earlier
@@ -375,8 +396,8 @@ impl<'a> Detector<'_, 'a> {
             distribution,
             // The number of tests is known only at the end.
             min_evidence: self.min_evidence(subject.signal),
-            min_steps: if self.steps.minutes == 1 { 2 } else { 1 },
-            baseline_steps: self.baseline_steps(),
+            min_steps: min_change_steps(self.steps),
+            baseline_steps: self.baseline_steps,
             is_worse,
         };
         let changes = test.find_changes(series, self.steps.count());
@@ -405,15 +426,7 @@ impl<'a> Detector<'_, 'a> {
             change: &symptom.change,
             counts,
             steps: self.steps,
-            baseline_steps: self.baseline_steps(),
-        }
-    }
-
-    fn baseline_steps(&self) -> (usize, usize) {
-        if self.steps.minutes == 1 {
-            (5, 60)
-        } else {
-            (3, 12)
+            baseline_steps: self.baseline_steps,
         }
     }
 

@@ -7,7 +7,8 @@ use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNode
 use takt_trace::services::NodeKind;
 use takt_trace::span_groups::{MINUTE, mix_bits};
 
-use super::episodes::{Episode, find_episodes};
+use super::episodes::{Episode, build_episodes};
+use super::symptoms::find_symptoms;
 use super::{HISTORY_MINUTES, SymptomKind};
 use crate::timeline::{Series, Steps, Timeline};
 
@@ -132,7 +133,7 @@ fn episodes(services: usize, start: u64, end: u64, fault: Fault<'_>) -> Vec<Epis
             };
         }
     }
-    find_episodes(&timeline)
+    build_episodes(&timeline, find_symptoms(&timeline))
 }
 
 /// Returns the kind, the first minute and the end of each episode.

@@ -1,11 +1,11 @@
-//! Continues the incidents of an alerting rule that have no record.
+//! Continues the incidents of an alerting rule with a filter, for as long as its spans show them.
 //!
-//! A rule with a filter can find a fault that is too small to be recorded for the whole tenant.
-//! Detection takes that fault for normal once its baseline has left the timeline. The alert still
-//! knows when the fault began, so examining that time again restores the frozen baselines.
+//! A rule with a filter can find a fault that is too small to be recorded for the whole tenant, or
+//! that outlasts its record. Detection takes that fault for normal once its baseline has left the
+//! timeline. The alert still knows when the fault began, so examining that time again restores the
+//! frozen baselines.
 
 use takt_model::{TenantId, TimeRange, UnixNano};
-use takt_query::scan::ReportContent;
 use takt_query::{QueryError, QueryResponse, RequestContext};
 
 use super::baselines::FrozenBaseline;
@@ -13,8 +13,9 @@ use super::episodes::find_episodes;
 use super::examiner::{Examiner, Explanations};
 use super::records::{IncidentRecord, MAX_SHIFT};
 use super::report::{Incident, IncidentReport};
+use super::symptoms::find_symptoms;
 use super::{HISTORY_MINUTES, MinorChanges};
-use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
+use crate::timeline::{TimelineCounts, TimelineRequest, analyze_environments};
 
 /// The seconds at the start of an incident that are examined again. This is the longest range that
 /// has steps of a minute. Any timeline still has an hour of the baseline of a younger incident.
@@ -36,10 +37,6 @@ pub async fn continue_unrecorded(
     let has_same_start = |it: &Incident| it.start.abs_diff(start) <= max_shift;
     let onset_end = UnixNano::from_secs(start.saturating_add(ONSET_SECONDS));
     let is_young = request.window.end < onset_end;
-    let mut computed = response.message.incidents.iter();
-    if is_young && computed.any(|it| it.end.is_none() && has_same_start(it)) {
-        return Ok(());
-    }
 
     let onset = TimelineRequest {
         window: TimeRange {
@@ -48,7 +45,11 @@ pub async fn continue_unrecorded(
         },
         ..request.clone()
     };
-    if onset.window.start >= onset.window.end {
+    // Incidents in several environments or services can have this start, and each can end.
+    let incidents = response.message.incidents.iter();
+    let mut computed = incidents.filter(|it| has_same_start(it)).peekable();
+    let is_detected = computed.peek().is_some() && computed.all(|it| it.end.is_none());
+    if (is_young && is_detected) || onset.window.start >= onset.window.end {
         return Ok(());
     }
     let mut records = Box::pin(restore_records(context, tenants, &onset, response)).await?;
@@ -58,10 +59,13 @@ pub async fn continue_unrecorded(
     }
 
     // Detection has seen the whole of a young incident, so only clear harm overrules its end.
-    let keep_ongoing = move |timeline: &Timeline<'_>| {
-        records.retain(|it| match is_young {
-            true => it.persists(timeline),
-            false => it.recovery_time(timeline).is_none(),
+    let keep_ongoing = move |counts: &TimelineCounts<'_>| {
+        records.retain(|it| {
+            let timeline = counts.timeline(&it.incident.environment);
+            match is_young {
+                true => it.persists(&timeline),
+                false => it.recovery_time(&timeline).is_none(),
+            }
         });
         records
     };
@@ -88,7 +92,8 @@ async fn restore_records(
     onset: &TimelineRequest,
     response: &mut QueryResponse<IncidentReport>,
 ) -> Result<Vec<IncidentRecord>, QueryError> {
-    let episodes = analyze_counts(context, tenants, onset, response, find_episodes);
+    let detect = |counts: &TimelineCounts<'_>| find_episodes(counts, find_symptoms);
+    let episodes = analyze_counts(context, tenants, onset, response, detect);
     let episodes = Box::pin(episodes).await?;
 
     let mut known = Explanations::default();
@@ -106,16 +111,15 @@ async fn restore_records(
     Ok(records.collect())
 }
 
-/// Calls `analyze` with the timeline of `request`. If counts are missing, `response` says so.
+/// Calls `analyze` with the counts of `request`. If counts are missing, `response` says so.
 async fn analyze_counts<T: Send + 'static>(
     context: &RequestContext,
     tenants: &[TenantId],
     request: &TimelineRequest,
     response: &mut QueryResponse<IncidentReport>,
-    analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
+    analyze: impl FnOnce(&TimelineCounts<'_>) -> T + Send + 'static,
 ) -> Result<T, QueryError> {
-    let content = ReportContent::Timeline;
-    let analysis = analyze_timeline(context, tenants, request, content, HISTORY_MINUTES, analyze);
+    let analysis = analyze_environments(context, tenants, request, HISTORY_MINUTES, analyze);
     let analyzed = Box::pin(analysis).await?;
     response.message.is_detection_complete &= analyzed.partial_reasons.is_empty();
     response.add_partial_reasons(analyzed.partial_reasons);

@@ -61,6 +61,7 @@ impl Topology {
             end,
             step: end - start,
             content: report.content,
+            crowded_services: &[],
         };
 
         let count = Box::pin(count_spans_by_service(context, tenants, query));

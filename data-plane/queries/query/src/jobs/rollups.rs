@@ -432,6 +432,7 @@ mod tests {
                 end: 120,
                 step: 1,
                 content,
+                crowded_services: &[],
             };
             let query = build_count_query(request).unwrap();
             let plan = compile_without_exemplars(&Settings::default(), &query, request.interval());

@@ -17,7 +17,9 @@ pub use crate::merge::RowGroup;
 pub use crate::plan::services::report_key::{
     CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNodeId, ServiceReportKey,
 };
-pub use crate::plan::services::{ReportContent, ServiceReportQuery, ServiceSelection};
+pub use crate::plan::services::{
+    ANY_ENDPOINT, ReportContent, ServiceReportQuery, ServiceSelection,
+};
 pub use crate::sources::dropped::overlap::{PartlyKeptTrace, is_recent, partly_kept_stripe_traces};
 pub use crate::sources::dropped::recorded_sampling_decisions;
 pub use crate::sources::dropped::restore_reason::RestoreReason;

@@ -21,10 +21,13 @@ pub(crate) const REPORT_ENVIRONMENT: &str = "takt_report_environment";
 /// Makes a service report count a [timeline](crate::scan::ReportContent::Timeline), or only its
 /// failures.
 pub(crate) const REPORT_TIMELINE: &str = "takt_report_timeline";
+/// Carries a timeline's [crowded services](crate::scan::ServiceReportQuery::crowded_services), one
+/// on each line.
+pub(crate) const REPORT_CROWDED: &str = "takt_report_crowded";
 /// Limits the number of pages of each stripe from which a scan takes exemplars.
 pub(crate) const EXEMPLAR_PAGES: &str = "takt_exemplar_pages";
 /// The hints that only the frontend may set. It removes them from the queries of clients.
-const INTERNAL: [&str; 7] = [
+const INTERNAL: [&str; 8] = [
     EXEMPLAR_PAGES,
     RANKING,
     REPORT_START,
@@ -32,6 +35,7 @@ const INTERNAL: [&str; 7] = [
     REPORT_NAMESPACE,
     REPORT_ENVIRONMENT,
     REPORT_TIMELINE,
+    REPORT_CROWDED,
 ];
 /// Evaluates a fraction of the traces and scales the counts up.
 const SAMPLE: &str = "sample";

@@ -17,6 +17,9 @@ use crate::base::error::QueryError;
 /// Minimum count to report. Smaller counts are rounding errors from subtracting split traces, because a span weighs at least 1.
 const MIN_COUNT: f64 = 0.01;
 
+/// The name of the only endpoint of a [crowded service](ServiceReportQuery::crowded_services).
+pub const ANY_ENDPOINT: &str = "any endpoint";
+
 /// The services that a report is about. The default selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceSelection {
@@ -48,6 +51,8 @@ pub enum ReportContent {
     /// A time series for each service, endpoint, call, queue and error group, in coarse duration
     /// buckets. The selection's service and namespace have no effect on it.
     Timeline,
+    /// A timeline with separate time series for each environment.
+    TimelineByEnvironment,
     /// The part of the timeline with the error groups and the number of each service's requests.
     Failures,
 }
@@ -65,6 +70,9 @@ pub struct ServiceReportQuery<'a> {
     pub end: u32,
     pub step: u32,
     pub content: ReportContent,
+    /// The names of the services with too many time series. A timeline counts all of their requests
+    /// as [`ANY_ENDPOINT`], and leaves out their error groups.
+    pub crowded_services: &'a [String],
 }
 
 impl ServiceReportQuery<'_> {

@@ -42,6 +42,18 @@ async fn a_query_gets_the_start_of_an_incident_without_a_record() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_also_gets_the_start_of_a_recorded_incident() {
+    let told = present(0..25);
+    let id = (crate::INCIDENT_ID.to_owned(), "7".to_owned());
+    let start = (crate::INCIDENT_START.to_owned(), "600".to_owned());
+    told.0.lock().annotations.extend([id, start]);
+    let world = World::start(ALERT, told);
+
+    world.pass_to(20).await;
+    assert_eq!(world.told.0.lock().alerting, ["7", "600"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_gets_the_incidents_for_which_its_rule_has_alerts() {
     let told = present(0..25);
     let id = (crate::INCIDENT_ID.to_owned(), "7".to_owned());

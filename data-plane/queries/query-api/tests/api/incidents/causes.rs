@@ -1,9 +1,13 @@
 //! Tests the causes and periods of incidents, each on traffic that is written for one case.
 
 use serde_json::json;
+use takt_query::Settings;
 
-use super::{CLIENT, CONSUMER, ONSET, PRODUCER, SERVER, incidents_of};
-use crate::fixture::{Random, span};
+use super::{
+    CLIENT, CONSUMER, END, ONSET, PRODUCER, SERVER, SINGLE, START, get, incidents_from,
+    incidents_of,
+};
+use crate::fixture::{Fixture, Random, span};
 
 #[tokio::test]
 async fn a_renamed_endpoint_that_fails_has_a_cause_even_after_an_earlier_fault() {
@@ -221,4 +225,94 @@ async fn the_lost_spans_of_calls_are_no_slowdown() {
     })
     .await;
     assert_eq!(incidents, json!([]));
+}
+
+#[tokio::test]
+async fn failures_are_not_blamed_on_a_service_that_became_slow_in_the_same_minute() {
+    let incidents = incidents_of(|second, _| {
+        let millis = if second > ONSET { 3000 } else { 20 };
+        let part = |id, service, kind| span(&format!("{second:x}00"), id).of(service).kind(kind);
+        let failing = [
+            part(1, "web", SERVER)
+                .named("GET /")
+                .at(second, millis + 10),
+            part(2, "web", CLIENT).under(1).at(second, 6),
+            part(3, "api", SERVER).under(2).at(second, 5),
+        ];
+        let slow = [
+            part(4, "web", CLIENT).under(1).at(second, millis + 1),
+            part(5, "search", SERVER).under(4).at(second, millis),
+        ];
+        let has_failed = second > ONSET && second / 4 % 8 == 0;
+        let failing = failing.map(|it| if has_failed { it.failed("no plan") } else { it });
+        failing.into_iter().chain(slow).collect()
+    })
+    .await;
+
+    let stories = incidents.as_array().unwrap().iter();
+    let stories = stories.map(|it| json!([it["causes"][0]["name"], it["symptoms"][0]["kind"]]));
+    let expected = [json!(["search", "latency"]), json!(["api", "errors"])];
+    assert_eq!(Vec::from_iter(stories), expected, "{incidents:#}");
+    assert_eq!(incidents[0]["failedRequests"], 0, "{incidents:#}");
+}
+
+#[tokio::test]
+async fn a_request_that_passes_a_gateway_twice_is_delayed_once() {
+    let incidents = incidents_of(|second, _| {
+        let millis = if second > ONSET { 900 } else { 20 };
+        let hops = [
+            ("gateway", "GET /page", SERVER),
+            ("gateway", "GET", CLIENT),
+            ("web", "GET /page", SERVER),
+            ("web", "GET", CLIENT),
+            ("gateway", "GET /item", SERVER),
+        ];
+        let trace = format!("{second:x}00");
+        Vec::from_iter((1_u8..).zip(hops).map(|(id, (service, name, kind))| {
+            let hop = span(&trace, id).of(service).named(name).kind(kind);
+            hop.under(id - 1).at(second, millis + 5 - u64::from(id))
+        }))
+    })
+    .await;
+    assert_eq!(
+        incidents[0]["delayedRequests"],
+        (END - ONSET) / 4,
+        "{incidents:#}"
+    );
+}
+
+#[tokio::test]
+async fn a_service_with_too_many_span_names_hides_no_other_service() {
+    let mut settings = Settings::default();
+    settings.metrics.max_groups = 100;
+    let fixture = Fixture::open(settings);
+    let spans = (START + 1..END).step_by(4).flat_map(|second| {
+        let request = |number: u8| {
+            span(&format!("{second:x}{number:02x}"), 1)
+                .kind(SERVER)
+                .at(second, 20)
+        };
+        let letter = |digit: u8| char::from(digit - b'0' + b'k');
+        let slug = String::from_iter(second.to_string().bytes().map(letter));
+        let post = request(0).of("blog").named(&format!("GET /posts/{slug}"));
+        let payment = request(1).of("payment").named("POST /pay");
+        [
+            post,
+            if second > ONSET {
+                payment.failed("no bank")
+            } else {
+                payment
+            },
+        ]
+    });
+    fixture.send(SINGLE, &Vec::from_iter(spans)).await;
+
+    let report = get(&fixture, &incidents_from(START)).await;
+    let symptom = &report["incidents"][0]["symptoms"][0];
+    assert_eq!(symptom["endpoint"], "POST /pay", "{report:#}");
+    assert!(
+        report["message"].to_string().contains("`blog`"),
+        "{report:#}"
+    );
+    fixture.close().await;
 }

@@ -1,5 +1,6 @@
 //! Tests the records that background detection keeps, while a manual clock advances.
 
+mod separation;
 mod storage;
 
 use std::ops::Range;

@@ -5,7 +5,7 @@ mod timeline;
 mod totals;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hashbrown::HashMap;
 use takt_engine::{
@@ -25,13 +25,16 @@ use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Sta
 use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceReportKey};
 use super::{ReportContent, ServiceReportQuery, ServiceSelection};
 use crate::plan::hints::{
-    REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START, REPORT_TIMELINE,
+    REPORT_CROWDED, REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START,
+    REPORT_TIMELINE,
 };
 
 /// Estimated peak memory for counting one span.
 const BYTES_PER_SPAN: usize = 192;
 /// The value of [`REPORT_TIMELINE`] for [`ReportContent::Failures`].
 const FAILURES: &str = "failures";
+/// The value of [`REPORT_TIMELINE`] for [`ReportContent::TimelineByEnvironment`].
+const BY_ENVIRONMENT: &str = "by_environment";
 
 /// Counts the spans or the rollup of one source for a service report. Times are minutes since the Unix epoch.
 #[derive(Debug, Clone)]
@@ -44,6 +47,7 @@ pub(crate) struct ServiceSpanCounter {
     step: u64,
     is_weighted: bool,
     content: ReportContent,
+    crowded_services: BTreeSet<String>,
 }
 
 impl ServiceSpanCounter {
@@ -54,11 +58,14 @@ impl ServiceSpanCounter {
         let timeline = match request.content {
             ReportContent::Totals => None,
             ReportContent::Timeline => Some(Static::Bool(true)),
+            ReportContent::TimelineByEnvironment => Some(Static::String(BY_ENVIRONMENT.to_owned())),
             ReportContent::Failures => Some(Static::String(FAILURES.to_owned())),
         };
+        let crowded = Some(request.crowded_services.join("\n")).filter(|it| !it.is_empty());
         let values = [
             (REPORT_START, Some(Static::Int(request.start.into()))),
             (REPORT_TIMELINE, timeline),
+            (REPORT_CROWDED, text(&crowded)),
             (REPORT_SERVICE, text(&selection.service)),
             (REPORT_NAMESPACE, text(&selection.namespace)),
             (REPORT_ENVIRONMENT, text(&selection.environment)),
@@ -88,6 +95,7 @@ impl ServiceSpanCounter {
             Some(Static::String(text)) => Some(text.clone()),
             _ => None,
         };
+        let crowded = text(REPORT_CROWDED).unwrap_or_default();
         Some(Self {
             filter: filter.clone(),
             selection: ServiceSelection {
@@ -103,8 +111,12 @@ impl ServiceSpanCounter {
             content: match query.hint(REPORT_TIMELINE) {
                 None => ReportContent::Totals,
                 Some(Static::String(part)) if part == FAILURES => ReportContent::Failures,
+                Some(Static::String(part)) if part == BY_ENVIRONMENT => {
+                    ReportContent::TimelineByEnvironment
+                }
                 Some(_) => ReportContent::Timeline,
             },
+            crowded_services: crowded.lines().map(str::to_owned).collect(),
         })
     }
 
@@ -153,7 +165,7 @@ impl ServiceSpanCounter {
     pub(crate) fn can_use_summary(&self) -> bool {
         match self.content {
             ReportContent::Totals => self.selection.service.is_none(),
-            ReportContent::Timeline => false,
+            ReportContent::Timeline | ReportContent::TimelineByEnvironment => false,
             ReportContent::Failures => true,
         }
     }
@@ -222,8 +234,10 @@ impl ServiceSpanCounter {
             .into_iter()
             .any(|row| matching.contains(row) && is_in_periods(row))
         {
-            let marker =
-                to_metrics_group(ServiceReportKey::Uncountable.to_group_key(), vec![(0, 1.0)]);
+            let marker = to_metrics_group(
+                ServiceReportKey::Uncountable.to_group_key(""),
+                vec![(0, 1.0)],
+            );
             partial.groups.insert(0, marker);
         }
         Ok(partial)
@@ -253,6 +267,7 @@ impl ServiceSpanCounter {
         let mut counts = CountsByReportKey {
             counter: self,
             is_selected,
+            environment: "",
             cells: HashMap::new(),
         };
         if self.content == ReportContent::Totals {
@@ -265,7 +280,7 @@ impl ServiceSpanCounter {
         let sorted: BTreeMap<_, _> = counts
             .cells
             .into_iter()
-            .map(|(subject, cells)| (subject.to_group_key(), cells))
+            .map(|((subject, environment), cells)| (subject.to_group_key(environment), cells))
             .collect();
         let mut partial = PartialMetrics {
             groups: sorted
@@ -304,22 +319,9 @@ impl ServiceSpanCounter {
         node.environment.is_empty() || selected.is_none_or(|it| *it == node.environment)
     }
 
-    /// Whether an activity is in the selected environment. For a call, the caller decides, unless it names no environment.
+    /// Whether an activity is in the selected environment.
     fn counts_activity(&self, activity: ActivityKind, nodes: &NodeTable) -> bool {
-        self.is_in_environment(nodes.get(match activity {
-            ActivityKind::Calls { caller, callee, .. } => {
-                match nodes.get(caller).environment.is_empty() {
-                    true => callee,
-                    false => caller,
-                }
-            }
-            ActivityKind::QueueDelay { consumer, .. } => consumer,
-            ActivityKind::Address { service, .. }
-            | ActivityKind::Errors { service, .. }
-            | ActivityKind::Model { service, .. }
-            | ActivityKind::OwnTime { service, .. }
-            | ActivityKind::Spans { service, .. } => service,
-        }))
+        self.is_in_environment(node_with_environment(activity, nodes))
     }
 
     /// Whether a node's failures are also counted per environment, so that the report can look for their causes in each environment.
@@ -331,6 +333,24 @@ impl ServiceSpanCounter {
     fn is_selected_service(&self, node: &Node) -> bool {
         self.selection.service.is_some() && self.selection.includes(node.service_name())
     }
+}
+
+/// Returns the node whose environment is that of an activity. For a call, it is the caller, unless that names no environment.
+fn node_with_environment(activity: ActivityKind, nodes: &NodeTable) -> &Node {
+    nodes.get(match activity {
+        ActivityKind::Calls { caller, callee, .. } => {
+            match nodes.get(caller).environment.is_empty() {
+                true => callee,
+                false => caller,
+            }
+        }
+        ActivityKind::QueueDelay { consumer, .. } => consumer,
+        ActivityKind::Address { service, .. }
+        | ActivityKind::Errors { service, .. }
+        | ActivityKind::Model { service, .. }
+        | ActivityKind::OwnTime { service, .. }
+        | ActivityKind::Spans { service, .. } => service,
+    })
 }
 
 fn replace_ids_in_texts(texts: &Dict) -> Vec<Cow<'_, str>> {
@@ -358,8 +378,10 @@ struct CountsByReportKey<'a> {
     counter: &'a ServiceSpanCounter,
     /// Whether a resource group of the rollup is counted.
     is_selected: &'a dyn Fn(u32) -> bool,
-    /// The amounts of each key, with their cell indexes. An index can occur more than once.
-    cells: HashMap<ServiceReportKey<'a>, Vec<(u32, f64)>>,
+    /// The environment to which the next amounts belong. Only a timeline by environment sets it.
+    environment: &'a str,
+    /// The amounts of each key and environment, with their cell indexes. An index can occur more than once.
+    cells: HashMap<(ServiceReportKey<'a>, &'a str), Vec<(u32, f64)>>,
 }
 
 impl<'a> CountsByReportKey<'a> {
@@ -399,7 +421,7 @@ impl<'a> CountsByReportKey<'a> {
         });
         let mut amounts = amounts.filter(|(_, amount)| *amount > 0.0).peekable();
         if amounts.peek().is_some() {
-            let cells = self.cells.entry(subject).or_default();
+            let cells = self.cells.entry((subject, self.environment)).or_default();
             let first = slot * CELLS_PER_SLOT;
             cells.extend(amounts.map(|(offset, amount)| (first + offset, amount)));
         }

@@ -178,7 +178,8 @@ impl<'a> ServiceReportKey<'a> {
     }
 
     /// Encodes the key as a metrics group key. The group limit keeps the smallest keys, so the most important variants sort first.
-    pub(super) fn to_group_key(self) -> Vec<&'a str> {
+    /// An `environment` that is not empty follows the nodes.
+    pub(super) fn to_group_key(self, environment: &'a str) -> Vec<&'a str> {
         let (tag, nodes, texts): (_, &[ServiceMapNodeId<'a>], &[&'a str]) = match self {
             Self::Uncountable => ("a", &[], &[]),
             Self::Environment(name) => ("b", &[], &[name]),
@@ -221,8 +222,24 @@ impl<'a> ServiceReportKey<'a> {
         [tag]
             .into_iter()
             .chain(nodes)
+            .chain(Some(environment).filter(|it| !it.is_empty()))
             .chain(texts.iter().copied())
             .collect()
+    }
+
+    /// Returns the environment of the group from which this key was decoded. It is empty unless the
+    /// group belongs to a [timeline by environment](super::ReportContent::TimelineByEnvironment).
+    #[must_use]
+    pub fn environment_of(self, group: &'a MetricsGroup) -> &'a str {
+        let has_environment = group.key.len() > self.to_group_key("").len();
+        let nodes = match self {
+            Self::Calls { .. } | Self::Address { .. } | Self::QueueDelay { .. } => 2,
+            _ => 1,
+        };
+        match group.key.get(1 + 4 * nodes) {
+            Some(Some(Value::String(name))) if has_environment => name.as_str(),
+            _ => "",
+        }
     }
 
     /// Decodes the key of a metrics group. Returns `None` for an unknown key, as sent by another version of Takt.

@@ -160,6 +160,33 @@ async fn damaged_records_are_reported_and_never_overwritten() {
 }
 
 #[tokio::test]
+async fn rounds_that_keep_failing_are_a_problem_until_one_succeeds() {
+    let world = World::new().await;
+    let tenant = TenantId::for_single_tenant_mode();
+    let damage = world
+        .store
+        .put_incident_records(&tenant, Revision::FIRST, "damaged".into());
+    assert!(damage.await.unwrap());
+
+    let frontend = world.start_frontend();
+    let active = [tenant.clone()].into();
+    for _ in 0..3 {
+        assert_eq!(frontend.incidents.problem(), None);
+        frontend.incidents.examine_tenants(&active).await;
+    }
+    let problem = frontend.incidents.problem().unwrap();
+    assert!(problem.summary.contains(SINGLE), "{problem:?}");
+    assert!(problem.detail.contains("damaged"), "{problem:?}");
+
+    let erasure = Erasure::new(r#"{ .user = "wendolyn" }"#, [].into(), None);
+    let erased = frontend.incidents.erase_records(&tenant, &erasure).await;
+    assert_eq!(erased, Ok(()));
+    frontend.examine().await;
+    assert_eq!(frontend.incidents.problem(), None);
+    world.fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_process_that_has_missed_a_redaction_examines_the_spans_again() {
     let world = World::new().await;
     let (frontend, id) = world.open_incident().await;

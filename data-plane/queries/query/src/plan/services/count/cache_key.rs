@@ -21,8 +21,8 @@ impl ServiceSpanCounter {
             end.min(last).max(first - 1)
         });
         let key = format!(
-            "{first} {last} {ends:?} {:?} {:?} {}",
-            self.content, self.selection, self.filter
+            "{first} {last} {ends:?} {:?} {:?} {:?} {}",
+            self.content, self.selection, self.crowded_services, self.filter
         );
         (key, skipped)
     }

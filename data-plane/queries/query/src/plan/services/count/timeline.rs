@@ -6,11 +6,11 @@ use takt_trace::SpanStatusCode;
 use takt_trace::rollup::{
     ActivityKind, DurationHistogram, Rollup, WeightedCount, coarse_bucket_index,
 };
-use takt_trace::services::SpanWorkKind;
+use takt_trace::services::{Node, SpanWorkKind};
 
-use super::CountsByReportKey;
-use crate::plan::services::ReportContent;
+use super::{CountsByReportKey, node_with_environment};
 use crate::plan::services::report_key::{ServiceMapNodeId, ServiceReportKey};
+use crate::plan::services::{ANY_ENDPOINT, ReportContent};
 
 impl<'a> CountsByReportKey<'a> {
     /// Counts a rollup's requests. `names` maps span names to endpoints.
@@ -24,7 +24,9 @@ impl<'a> CountsByReportKey<'a> {
                 if part.role != SpanWorkKind::Request || !self.counter.is_in_environment(node) {
                     continue;
                 }
-                let (service, name) = (ServiceMapNodeId::new(node), &*names[key.name as usize]);
+                self.enter_environment_of(node);
+                let service = ServiceMapNodeId::new(node);
+                let name = self.endpoint(service, &names[key.name as usize]);
                 if self.counter.content == ReportContent::Failures {
                     self.add_request_count(service, slot, durations);
                     continue;
@@ -57,13 +59,15 @@ impl<'a> CountsByReportKey<'a> {
             let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
             };
+            self.enter_environment_of(node_with_environment(key.subject, &activity.nodes));
             let subject = match key.subject {
                 ActivityKind::Spans { service, .. } => {
                     self.add_request_count(id(service), slot, &measures.durations);
                     continue;
                 }
                 ActivityKind::OwnTime { service, operation } => {
-                    let (service, name) = (id(service), &*operations[operation as usize]);
+                    let service = id(service);
+                    let name = self.endpoint(service, &operations[operation as usize]);
                     // The cells do not count these failed and rejected requests as errors.
                     for requests in [
                         ServiceReportKey::Requests(service),
@@ -73,6 +77,7 @@ impl<'a> CountsByReportKey<'a> {
                     }
                     ServiceReportKey::OwnTime { service, name }
                 }
+                ActivityKind::Errors { service, .. } if self.is_crowded(id(service)) => continue,
                 ActivityKind::Errors {
                     service,
                     operation,
@@ -89,6 +94,25 @@ impl<'a> CountsByReportKey<'a> {
                 },
             };
             self.add_to_series(subject, slot, &measures.durations, &measures.tallies);
+        }
+    }
+
+    fn enter_environment_of(&mut self, node: &'a Node) {
+        if self.counter.content == ReportContent::TimelineByEnvironment {
+            self.environment = &node.environment;
+        }
+    }
+
+    fn is_crowded(&self, service: ServiceMapNodeId<'_>) -> bool {
+        self.counter.crowded_services.contains(service.name)
+    }
+
+    /// Returns the endpoint that counts the requests with the span name `name`.
+    fn endpoint(&self, service: ServiceMapNodeId<'_>, name: &'a str) -> &'a str {
+        if self.is_crowded(service) {
+            ANY_ENDPOINT
+        } else {
+            name
         }
     }
 
