@@ -207,7 +207,7 @@ mod tests {
             ],
             minor_changes: Vec::new(),
             is_detection_complete: true,
-            status: "COMPLETE",
+            status: takt_analysis::ReportStatus::Complete,
             message: String::new(),
         };
         let page = Url::parse("http://takt.example/console/incidents?tenant=a").unwrap();

@@ -7,7 +7,9 @@ use takt_sampling_ops::DetectedAnomaly;
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AcceptedIncident {
-    pub accepted: Acceptance,
+    /// Absent after the acceptance was undone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<Acceptance>,
     pub id: String,
 }
 

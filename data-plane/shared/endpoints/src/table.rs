@@ -21,6 +21,7 @@ const GET: &[Method] = &[Method::GET];
 const POST: &[Method] = &[Method::POST];
 const GET_POST: &[Method] = &[Method::GET, Method::POST];
 const GET_DELETE: &[Method] = &[Method::GET, Method::DELETE];
+const POST_DELETE: &[Method] = &[Method::POST, Method::DELETE];
 const GET_POST_DELETE: &[Method] = &[Method::GET, Method::POST, Method::DELETE];
 
 const TAG_NAME_PARAMETERS: &[Parameter] =
@@ -128,8 +129,8 @@ endpoints! {
     /// Returns a report with one stored incident.
     INCIDENT = query(GET, "/api/incidents/{id}", READS, "api_incidents_id")
         .with_path_parameter(INCIDENT_ID);
-    /// Accepts the behaviour of an incident as normal, which resolves its alert.
-    ACCEPT_INCIDENT = query(POST, "/api/incidents/accept/{id}", WRITES_RULES, "api_incidents_accept_id")
+    /// Accepts the behaviour of an incident as normal, which resolves its alert. `DELETE` undoes that.
+    ACCEPT_INCIDENT = query(POST_DELETE, "/api/incidents/accept/{id}", WRITES_RULES, "api_incidents_accept_id")
         .with_path_parameter(INCIDENT_ID);
     /// Returns the errors in a time range, in groups.
     ERRORS = query(GET_POST, "/api/errors", READS, "api_errors")

@@ -9,8 +9,8 @@ use super::HISTORY_MINUTES;
 use super::examiner::MAX_MINOR_CHANGES;
 use super::records::IncidentRecords;
 use super::report::{Incident, IncidentReport, SymptomChart, share_environment};
-use crate::status_and_message;
 use crate::timeline::{Steps, TimelineRequest};
+use crate::{ReportStatus, status_and_message};
 
 pub(super) const RECORD_STEP_SECONDS: u64 = 60;
 
@@ -63,7 +63,7 @@ impl IncidentReport {
             incidents: vec![incident],
             minor_changes: Vec::new(),
             is_detection_complete: true,
-            status: "COMPLETE",
+            status: ReportStatus::Complete,
             message: String::new(),
         }
     }

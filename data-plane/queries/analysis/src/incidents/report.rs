@@ -1,11 +1,14 @@
 //! The response of `/api/incidents`. Times are Unix seconds. `docs/query-api.md` describes the
 //! fields. Incident records store an [`Incident`] in the same form, so new fields need defaults.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use takt_query::scan::ServiceSelection;
 use takt_trace::services::{NodeKind, ServiceName};
 
-#[derive(Debug, Serialize)]
+use crate::ReportStatus;
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct IncidentReport {
     pub start: u64,
@@ -18,14 +21,13 @@ pub struct IncidentReport {
     /// Whether all counts were read. The report can still be partial, if traces that would show a cause were not.
     #[serde(skip)]
     pub is_detection_complete: bool,
-    /// `COMPLETE` or `PARTIAL`.
-    pub status: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    pub status: ReportStatus,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
 }
 
 /// A change for the worse, with all of its symptoms.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Incident {
     /// The ID of the incident's record. Absent if the incident was only computed for this request.
@@ -59,14 +61,14 @@ pub struct Incident {
 }
 
 /// A user's decision that an incident's symptoms are the new normal state.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Acceptance {
     /// The user's name, as in the query log.
     pub by: String,
     pub at: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Symptom {
     pub kind: SymptomKind,
@@ -88,7 +90,9 @@ pub struct Symptom {
     pub current: f64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum SymptomKind {
     /// Measured as the fraction of requests or calls that fail.
@@ -103,7 +107,7 @@ pub enum SymptomKind {
     Calls,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AffectedEndpoint {
     pub service: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -111,7 +115,7 @@ pub struct AffectedEndpoint {
     pub name: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SymptomChart {
     /// The start of the first step.
@@ -120,7 +124,7 @@ pub struct SymptomChart {
     pub values: Vec<Option<f64>>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cause {
     pub kind: CauseKind,
     pub name: String,
@@ -136,7 +140,9 @@ pub struct Cause {
     pub examples: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum CauseKind {
     Service,
@@ -164,7 +170,7 @@ impl From<NodeKind> for CauseKind {
 }
 
 /// The parts of a service to which a cause is narrowed down.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CauseDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
@@ -183,7 +189,7 @@ pub struct CauseDetails {
     pub conditions: Vec<Condition>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Condition {
     /// An attribute with its scope, such as `span.app.customer`.
     pub key: String,

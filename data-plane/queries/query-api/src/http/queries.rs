@@ -49,6 +49,7 @@ pub(super) struct IncomingQuery {
     endpoint: &'static Endpoint,
     state: ApiState,
     context: RequestContext,
+    method: Method,
     headers: HeaderMap,
     uri: Uri,
     /// An invalid value is rejected after admission, so that the query log has the request.
@@ -79,6 +80,7 @@ impl IncomingQuery {
             endpoint,
             context: request_context(&state.executor, &head.extensions),
             state,
+            method: head.method.clone(),
             headers: head.headers.clone(),
             uri: head.uri.clone(),
             path_value,
@@ -148,6 +150,7 @@ pub(super) struct AdmittedQuery {
     pub(super) state: ApiState,
     pub(super) context: RequestContext,
     pub(super) tenants: Vec<TenantId>,
+    pub(super) method: Method,
     pub(super) params: Params,
     /// The value of the endpoint's path parameter, if it has one.
     pub(super) path_value: String,
@@ -258,6 +261,7 @@ impl IncomingQuery {
     pub(super) async fn run(self, op: OperationLabel, handler: QueryHandler) -> Response {
         let Self {
             endpoint,
+            method,
             state,
             mut context,
             headers,
@@ -301,6 +305,7 @@ impl IncomingQuery {
             return counted.finish(Err(failure));
         }
         let call = path_value.map(|path_value| AdmittedQuery {
+            method,
             state,
             params,
             path_value,

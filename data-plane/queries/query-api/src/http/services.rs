@@ -1,5 +1,6 @@
 //! The routes that report on services: their statistics, incidents, errors and database statements.
 
+use http::Method;
 use takt_analysis::{
     ErrorReport, IncidentReport, ServiceReport, ServicesRequest, StatementReport, TimelineRequest,
 };
@@ -55,12 +56,14 @@ async fn get_incident(call: AdmittedQuery) -> QueryResult<IncidentReport> {
 }
 
 async fn accept_incident(call: AdmittedQuery) -> QueryResult<AcceptedIncident> {
-    let accepted = call
-        .state
-        .incidents
-        .accept(&call.context, &call.tenants, &call.path_value);
-    let accepted = Box::pin(accepted).await?;
+    let incidents = &call.state.incidents;
     let id = call.path_value.clone();
+    let accepted = if call.method == Method::DELETE {
+        Box::pin(incidents.undo_acceptance(&call.context, &call.tenants, &id)).await?;
+        None
+    } else {
+        Some(Box::pin(incidents.accept(&call.context, &call.tenants, &id)).await?)
+    };
     call.respond_with(AcceptedIncident { accepted, id }).await
 }
 
