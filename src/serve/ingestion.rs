@@ -39,7 +39,7 @@ impl ServerBuilder<'_> {
         let settings = self.settings;
         // Even if the journal is elsewhere, this directory holds local state, such as what sampling policies learn.
         let dir = &settings.journal.dir;
-        std::fs::create_dir_all(dir).with_context(|| {
+        takt_kit::file::create_private_dir(dir).with_context(|| {
             format!(
                 "cannot create the directory `{}` (`journal.dir`)",
                 dir.display()

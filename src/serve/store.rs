@@ -164,7 +164,7 @@ impl ServerBuilder<'_> {
                 }
                 // The journal must exist before the first heartbeat, or a failed start would look like a lost disk.
                 let spans = journal.join(Topic::SPANS.0);
-                std::fs::create_dir_all(&spans).with_context(|| {
+                takt_kit::file::create_private_dir(&spans).with_context(|| {
                     format!("cannot create `{}`; check `journal.dir`", spans.display())
                 })?;
             }

@@ -238,7 +238,7 @@ pub fn restore(
         path: path.clone(),
         source,
     };
-    std::fs::create_dir_all(dir).map_err(failed)?;
+    takt_kit::file::create_private_dir(dir).map_err(failed)?;
     let unfinished = path.with_extension("restoring");
     // Remove the partial file of a restore that was killed.
     match std::fs::remove_file(&unfinished) {

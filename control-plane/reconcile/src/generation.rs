@@ -214,7 +214,7 @@ impl ControlPlaneBucket {
             true => self.restore_newest_backup(to, settings).await?,
             false => None,
         };
-        std::fs::create_dir_all(&settings.dir)?;
+        takt_kit::file::create_private_dir(&settings.dir)?;
         let write = |file: &mut std::fs::File| writeln!(file, "{to}");
         takt_kit::file::replace_atomically(&settings.dir.join(FILE), write)?;
         Ok(restored)

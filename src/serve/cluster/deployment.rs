@@ -75,7 +75,8 @@ async fn has_pending_records(journal: &takt_journal::Settings, topic: Topic) -> 
 pub(super) fn record_kafka_use(settings: &Settings) -> Result<()> {
     let marker = kafka_marker(settings);
     let recorded = match settings.kafka {
-        Some(_) => fs::create_dir_all(&settings.journal.dir).and_then(|()| fs::write(&marker, "")),
+        Some(_) => takt_kit::file::create_private_dir(&settings.journal.dir)
+            .and_then(|()| fs::write(&marker, "")),
         None => fs::remove_file(&marker).or_else(|error| match error.kind() {
             io::ErrorKind::NotFound => Ok(()),
             _ => Err(error),

@@ -42,7 +42,7 @@ impl Disk {
     /// Creates the directory of the log file, if this is a real disk.
     pub(crate) fn create_dir(&self, dir: &Path) -> io::Result<()> {
         match self {
-            Self::File => std::fs::create_dir_all(dir),
+            Self::File => takt_kit::file::create_private_dir(dir),
             Self::Simulated(_) => Ok(()),
         }
     }

@@ -63,7 +63,7 @@ impl StoreOwnershipChecker {
     pub(super) async fn save_last_used_store(&self) {
         let (dir, bytes) = (self.settings.dir.clone(), encode(&self.local));
         let save = move || {
-            std::fs::create_dir_all(&dir)?;
+            takt_kit::file::create_private_dir(&dir)?;
             takt_kit::file::replace_atomically(&dir.join(FILE), |file| file.write_all(&bytes))
         };
         if let Err(error) = takt_kit::blocking(save).await

@@ -86,7 +86,7 @@ fn create_private_file(
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
     if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent)?;
+        takt_kit::file::create_private_dir(parent)?;
     }
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);

@@ -196,7 +196,7 @@ impl LocalLog {
         disk: Box<dyn Disk>,
     ) -> Result<(Self, CheckpointState), OpenError> {
         let io = io_error(&settings.dir);
-        fs::create_dir_all(&settings.dir).map_err(io)?;
+        takt_kit::file::create_private_dir(&settings.dir).map_err(io)?;
         let lock = lock_dir(&settings.dir)?;
         delete_unfinished_rewrites(&settings.dir).map_err(io)?;
         let (mut segments, notes) = open_segment_files(&settings.dir, &metrics)?;

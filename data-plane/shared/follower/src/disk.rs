@@ -9,13 +9,13 @@
 //! 4      CRC-32 of all preceding bytes
 //! ```
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crc32fast::Hasher;
 use prost::Message as _;
+use takt_kit::file::{create_private_dir, replace_atomically};
 use takt_model::UnixNano;
 use takt_wire::takt::control::v1 as wire;
 
@@ -24,7 +24,6 @@ use crate::state::ViewState;
 const MAGIC: &[u8; 8] = b"TAKTVIEW";
 const VERSION: u32 = 1;
 const FILE: &str = "view.bin";
-const UNFINISHED: &str = "view.new";
 const DAMAGED: &str = "view.damaged";
 /// Maximum length of one message (a *part*) in the saved view's file. A part has about a thousand resources, so a
 /// larger length indicates corruption.
@@ -126,25 +125,14 @@ fn read(file: impl Read, mut state: ViewState) -> Result<(ViewState, UnixNano), 
 /// when the control plane last confirmed that the view was current.
 pub(crate) fn save(dir: &Path, state: &ViewState, confirmed_at: UnixNano) -> Result<(), DiskError> {
     let path = dir.join(FILE);
-    let replaced = fs::create_dir_all(dir).and_then(|()| {
-        let unfinished = dir.join(UNFINISHED);
-        let mut file = ChecksumStream::new(BufWriter::new(create_private_file(&unfinished)?));
-        write(&mut file, state, confirmed_at)?;
-        file.inner.flush()?;
-        file.inner.get_ref().sync_all()?;
-        takt_kit::file::rename_durably(&unfinished, &path)
+    let replaced = create_private_dir(dir).and_then(|()| {
+        replace_atomically(&path, |file| {
+            let mut file = ChecksumStream::new(BufWriter::new(file));
+            write(&mut file, state, confirmed_at)?;
+            file.inner.flush()
+        })
     });
     replaced.map_err(|source| DiskError::Io { path, source })
-}
-
-/// Creates a file that only its owner can read, because the view has the secret with which attribute rules hash
-/// values. A file that a crash has left is deleted first, because it would keep its mode.
-fn create_private_file(path: &Path) -> io::Result<File> {
-    if path.try_exists()? {
-        fs::remove_file(path)?;
-    }
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true).mode(0o600).open(path)
 }
 
 fn write(

@@ -5,7 +5,6 @@ mod azure;
 mod ca_file;
 mod container;
 mod credentials;
-mod directory;
 mod echoes;
 mod environment;
 mod federation;
@@ -253,7 +252,7 @@ fn read_file(path: &std::path::Path, what: &str) -> Result<Vec<u8>, Error> {
 fn local_client(path: &std::path::Path, read_only: bool) -> Result<BackendClient, Error> {
     let exists = match read_only {
         true => std::fs::read_dir(path).map(drop),
-        false => directory::create_private(path),
+        false => takt_kit::file::create_private_dir(path),
     };
     exists.map_err(|source| Error::Directory {
         path: path.to_owned(),

@@ -72,7 +72,7 @@ fn a_layout_of_the_future_is_not_guessed_at() {
 #[test]
 fn only_the_owner_can_read_the_file() {
     let dir = tempfile::tempdir().unwrap();
-    for name in [FILE, UNFINISHED] {
+    for name in [FILE, "view.new"] {
         let path = dir.path().join(name);
         fs::write(&path, "old").unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
