@@ -276,10 +276,7 @@ fn print_block_error(tenant: &TenantId, block: BlockId, reason: &str) {
 }
 
 fn format_block_count(blocks: usize) -> String {
-    match blocks {
-        1 => "1 block".to_owned(),
-        _ => format!("{blocks} blocks"),
-    }
+    takt_model::format_count(blocks as u64, "block")
 }
 
 fn parse_time(text: &str) -> Result<UnixNano> {

@@ -5,11 +5,12 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Va
 use serde_json::{Map, Value};
 use takt_control_wire::billing_units::{BillingUnit, unit_of};
 use takt_domain::ledger::{Currency, MAX_AMOUNT};
+use takt_model::format_fixed_point;
 
 use super::show::message_to_json;
 use super::text::{self, LeafField};
 use crate::input::amount::{
-    BUDGET_OVERRIDE, BillingValueKind, UNIT, decimal_places, format_fixed_point, format_percentage,
+    BUDGET_OVERRIDE, BillingValueKind, UNIT, decimal_places, format_percentage,
 };
 
 /// Returns the kind of a field's values if the protos mark them as money or as a tax rate. `currency` is the one that

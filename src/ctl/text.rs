@@ -9,7 +9,7 @@ use serde_json::Value;
 use takt_domain::ledger::Currency;
 
 use super::{from_yaml, money};
-use crate::input::{amount, scalar, yaml};
+use crate::input::{scalar, yaml};
 
 /// Returns the placeholder for a value of this type in help text.
 pub(super) fn help_placeholder(kind: &Kind) -> String {
@@ -209,7 +209,7 @@ pub(super) fn format_with_unit(field: &str, number: u64) -> Option<String> {
     if is_fraction_field(field) {
         return Some(format!(
             "{}%",
-            amount::format_fixed_point(number.into(), 7, 0)
+            takt_model::format_fixed_point(number.into(), 7, 0)
         ));
     }
     let duration = Duration::from_nanos(number);

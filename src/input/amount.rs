@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use takt_domain::ledger::Currency;
+use takt_model::format_fixed_point;
 
 /// Name of the only override whose value is an amount of money.
 pub(crate) const BUDGET_OVERRIDE: &str = "budget.amount";
@@ -100,18 +101,6 @@ fn parse_fixed_point(text: &str, places: usize) -> Option<i64> {
     let fraction = fraction.trim_end_matches('0');
     (is_number && fraction.len() <= places).then_some(())?;
     format!("{whole}{fraction:0<places$}").parse().ok()
-}
-
-/// Divides by ten to the power of `places`, and shows at least `min_places` decimal places.
-pub(crate) fn format_fixed_point(number: i128, places: usize, min_places: usize) -> String {
-    let digits = format!("{:0width$}", number.unsigned_abs(), width = places + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - places);
-    let (sign, fraction) = (
-        if number < 0 { "-" } else { "" },
-        fraction.trim_end_matches('0'),
-    );
-    let text = format!("{sign}{whole}.{fraction:0<min_places$}");
-    text.trim_end_matches('.').to_owned()
 }
 
 /// Returns the decimal places of a currency, or two if it is unknown.

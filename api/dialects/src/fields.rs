@@ -126,7 +126,7 @@ pub(crate) fn clamp_fraction(share: u64) -> u32 {
     clippy::cast_sign_loss,
     reason = "checked before"
 )]
-pub(crate) fn round_to_u64(number: f64) -> Option<u64> {
+fn round_to_u64(number: f64) -> Option<u64> {
     (0.0..1e19).contains(&number).then(|| number.round() as u64)
 }
 

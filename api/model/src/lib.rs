@@ -40,5 +40,6 @@ pub use secret::{
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
 pub use units::{
-    ByteSize, UnitError, format_duration, format_float, parse_duration, parse_whole_number,
+    ByteSize, DURATION_UNITS, UnitError, format_count, format_duration, format_fixed_point,
+    format_float, parse_duration, parse_whole_number,
 };

@@ -31,6 +31,26 @@ pub fn format_float(number: f64) -> String {
     }
 }
 
+/// Divides by ten to the power of `places`, and shows at least `min_places` decimal places.
+#[must_use]
+pub fn format_fixed_point(number: i128, places: usize, min_places: usize) -> String {
+    let digits = format!("{:0width$}", number.unsigned_abs(), width = places + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - places);
+    let (sign, fraction) = (
+        if number < 0 { "-" } else { "" },
+        fraction.trim_end_matches('0'),
+    );
+    let text = format!("{sign}{whole}.{fraction:0<min_places$}");
+    text.trim_end_matches('.').to_owned()
+}
+
+/// Formats a count with a noun that has a regular plural, such as `1 span` or `2 spans`.
+#[must_use]
+pub fn format_count(count: u64, noun: &str) -> String {
+    let ending = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{ending}")
+}
+
 /// A number of bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ByteSize(pub u64);
@@ -44,6 +64,18 @@ impl ByteSize {
     #[must_use]
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
+    }
+
+    /// Formats the size for a sentence, rounded down to one decimal place, such as `1.9 GB`.
+    #[must_use]
+    pub fn format_approximately(self) -> String {
+        let units = [("TB", 12), ("GB", 9), ("MB", 6), ("kB", 3)];
+        let fits = |(_, power): &(&str, u32)| self.0 >= 10_u64.pow(*power);
+        let Some((unit, power)) = units.into_iter().find(fits) else {
+            return format_count(self.0, "byte");
+        };
+        let tenths = self.0 / 10_u64.pow(power - 1);
+        format!("{} {unit}", format_fixed_point(tenths.into(), 1, 1))
     }
 }
 
@@ -80,64 +112,71 @@ impl fmt::Debug for ByteSize {
     }
 }
 
-const TIME_UNITS: [(&str, u64); 10] = [
+const SECOND: u64 = 1_000_000_000;
+
+/// The units of a duration, each with its length in nanoseconds.
+pub const DURATION_UNITS: [(&str, u64); 11] = [
     ("ns", 1),
     ("us", 1_000),
-    ("µs", 1_000),
+    ("µs", 1_000), // U+00B5, micro sign
+    ("μs", 1_000), // U+03BC, Greek mu
     ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-    ("d", 86_400_000_000_000),
-    ("w", 604_800_000_000_000),
-    ("y", 31_536_000_000_000_000),
+    ("s", SECOND),
+    ("m", 60 * SECOND),
+    ("h", 3_600 * SECOND),
+    ("d", 86_400 * SECOND),
+    ("w", 7 * 86_400 * SECOND),
+    ("y", 365 * 86_400 * SECOND),
 ];
 
-/// Parses a duration in Go or Prometheus syntax, such as `1.5s`, `1h30m`, `14d` or `0`.
+/// Parses a duration in Go or Prometheus syntax, such as `1.5s`, `1h30m`, `14d` or `0`. The result is exact to the
+/// nanosecond.
 ///
 /// # Errors
 /// Fails if a number or unit is missing or invalid, or if the total overflows a `Duration`.
 pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
-    let bad = || UnitError::Duration(text.to_owned());
     if text == "0" {
         return Ok(Duration::ZERO);
     }
-    // Go also accepts a plus sign, and the Greek letter in place of the micro sign.
-    let plain = text
-        .strip_prefix('+')
-        .unwrap_or(text)
-        .replace('\u{3bc}', "µ");
-    let mut rest = plain.as_str();
+
+    let mut rest = text.strip_prefix('+').unwrap_or(text);
     let mut total = Duration::ZERO;
-    while !rest.is_empty() {
-        let digits = rest
-            .find(|c: char| !c.is_ascii_digit() && c != '.')
-            .ok_or_else(bad)?;
-        let number: f64 = rest[..digits].parse().map_err(|_| bad())?;
-        rest = &rest[digits..];
-        let letters = rest
-            .find(|c: char| c.is_ascii_digit() || c == '.')
-            .unwrap_or(rest.len());
-        let (_, factor) = TIME_UNITS
-            .iter()
-            .find(|(name, _)| *name == &rest[..letters])
-            .ok_or_else(bad)?;
-        rest = &rest[letters..];
-        #[expect(
-            clippy::cast_precision_loss,
-            reason = "units up to a year are exact in f64"
-        )]
-        let part = Duration::try_from_secs_f64(number * (*factor as f64) / 1e9)
-            .map_err(|_| UnitError::Overflow(text.to_owned()))?;
-        total = total
-            .checked_add(part)
+    loop {
+        let (number, unit, after) =
+            split_duration(rest).ok_or_else(|| UnitError::Duration(text.to_owned()))?;
+        total = multiply_unit(number, unit)
+            .and_then(|part| total.checked_add(part))
             .ok_or_else(|| UnitError::Overflow(text.to_owned()))?;
+        if after.is_empty() {
+            return Ok(total);
+        }
+        rest = after;
     }
-    if plain.is_empty() {
-        Err(bad())
-    } else {
-        Ok(total)
-    }
+}
+
+/// Returns the first number of a duration, the nanoseconds of its unit, and the remaining text.
+fn split_duration(text: &str) -> Option<(&str, u64, &str)> {
+    let is_in_number = |c: char| c.is_ascii_digit() || c == '.';
+    let (number, rest) = text.split_at(text.find(|c: char| !is_in_number(c))?);
+    let (unit, rest) = rest.split_at(rest.find(is_in_number).unwrap_or(rest.len()));
+    let (_, nanos) = DURATION_UNITS.into_iter().find(|(name, _)| *name == unit)?;
+
+    let points = number.matches('.').count();
+    (points <= 1 && number.len() > points).then_some((number, nanos, rest))
+}
+
+/// Multiplies a unit's nanoseconds by a decimal number, and truncates the result. Returns `None` on overflow.
+fn multiply_unit(number: &str, unit: u64) -> Option<Duration> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let whole: u128 = format!("0{whole}").parse().ok()?;
+    // The first 18 decimal places resolve a nanosecond of the longest unit.
+    let fraction: u128 = format!("{fraction:0<18.18}").parse().ok()?;
+
+    let unit = u128::from(unit);
+    let nanos = whole
+        .checked_mul(unit)?
+        .checked_add(fraction * unit / 10_u128.pow(18))?;
+    (nanos <= Duration::MAX.as_nanos()).then(|| Duration::from_nanos_u128(nanos))
 }
 
 /// Formats a duration in a form that [`parse_duration`] reads back, such as `1h30m` or `1s500ms`.
@@ -149,10 +188,10 @@ pub fn format_duration(duration: Duration) -> String {
     }
     let mut out = String::new();
     for (name, factor) in [
-        ("h", TIME_UNITS[6].1),
-        ("m", TIME_UNITS[5].1),
-        ("s", TIME_UNITS[4].1),
-        ("ms", TIME_UNITS[3].1),
+        ("h", 3_600 * SECOND),
+        ("m", 60 * SECOND),
+        ("s", SECOND),
+        ("ms", 1_000_000),
         ("us", 1_000),
         ("ns", 1),
     ] {
@@ -184,6 +223,10 @@ mod tests {
             assert!(text.parse::<ByteSize>().is_err(), "{text}");
         }
         assert_eq!(ByteSize::mib(64).to_string(), "64MiB");
+        assert_eq!(
+            [1, 999, 1_000, 1_999_999_999].map(|it| ByteSize(it).format_approximately()),
+            ["1 byte", "999 bytes", "1.0 kB", "1.9 GB"]
+        );
     }
 
     #[test]
@@ -197,6 +240,10 @@ mod tests {
             ("10\u{3bc}s", 10_000),
             ("+5s", 5_000_000_000),
             ("0", 0),
+            (".5s", 500_000_000),
+            ("1.s", 1_000_000_000),
+            ("31536000.000000001s", 31_536_000_000_000_001),
+            ("0.9999999999999999999999s", 999_999_999),
         ] {
             assert_eq!(
                 parse_duration(text).unwrap(),
@@ -204,7 +251,18 @@ mod tests {
                 "{text}"
             );
         }
-        for text in ["", "+", "s", "1", "1x", "-1s", "1h30", "99999999999999y"] {
+        for text in [
+            "",
+            "+",
+            "s",
+            "1",
+            "1x",
+            "-1s",
+            "1h30",
+            ".s",
+            "1..5s",
+            "99999999999999y",
+        ] {
             assert!(parse_duration(text).is_err(), "{text}");
         }
         assert_eq!(

@@ -53,12 +53,8 @@ impl Fraction {
 
 impl fmt::Display for Fraction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (percent, rest) = (self.0 / 10_000_000, self.0 % 10_000_000);
-        if rest == 0 {
-            return write!(f, "{percent} %");
-        }
-        let rest = format!("{rest:07}");
-        write!(f, "{percent}.{} %", rest.trim_end_matches('0'))
+        let percent = takt_model::format_fixed_point(self.0.into(), 7, 0);
+        write!(f, "{percent} %")
     }
 }
 

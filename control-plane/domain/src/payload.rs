@@ -9,13 +9,8 @@ pub enum MalformedMessage {
     #[error("`{0}` is missing, or has a type that this version does not support")]
     Missing(&'static str),
     /// A fraction, in billionths, is above 100%.
-    #[error("`{field}` is {}, but must be at most 100%", format_percentage(*is))]
+    #[error("`{field}` is {}%, but must be at most 100%", takt_model::format_fixed_point(i128::from(*is), 7, 0))]
     TooMuch { field: &'static str, is: u32 },
-}
-
-fn format_percentage(billionths: u32) -> String {
-    let exact = format!("{}.{:07}", billionths / 10_000_000, billionths % 10_000_000);
-    format!("{}%", exact.trim_end_matches('0').trim_end_matches('.'))
 }
 
 /// Converts the number in a required protobuf enum field to `E`. Fails if the value is unspecified (0) or unknown.

@@ -8,7 +8,6 @@ use chrono::{DateTime, Datelike as _, Months, NaiveDate, SecondsFormat, Utc};
 use parquet::arrow::ArrowWriter;
 
 use crate::ctl::escape_csv_cell;
-use crate::input::amount;
 
 /// Total number of digits in a decimal value: the maximum that Parquet stores in 16 bytes. Of these digits, `SCALE`
 /// follow the decimal point. That is enough to store a quantity multiplied by a price in millionths exactly.
@@ -371,7 +370,7 @@ fn format_cell(cell: &FocusValue) -> String {
     match cell {
         FocusValue::Text(text) => text.clone(),
         FocusValue::Time(moment) => moment.to_rfc3339_opts(SecondsFormat::Secs, true),
-        FocusValue::Decimal(value) => amount::format_fixed_point(*value, SCALE as usize, 1),
+        FocusValue::Decimal(value) => takt_model::format_fixed_point(*value, SCALE as usize, 1),
     }
 }
 

@@ -3,11 +3,12 @@
 use takt_control_wire::takt::admin::v1::{Invoice, InvoiceLine, InvoiceLineKind};
 use takt_control_wire::takt::control::log::v1::InvoiceStanding;
 use takt_domain::ledger::Currency;
+use takt_model::format_fixed_point;
 
 use crate::ctl::money::format_amount;
 use crate::ctl::table::format_table;
 use crate::ctl::text::format_date;
-use crate::input::amount::{format_fixed_point, format_percentage};
+use crate::input::amount::format_percentage;
 
 /// Units of bytes, each with its power of ten.
 const BYTE_UNITS: [(u32, &str); 4] = [(3, "kB"), (6, "MB"), (9, "GB"), (12, "TB")];

@@ -5,9 +5,7 @@ use takt_stored::adaptive_rule::Algorithm;
 use takt_stored::{self as stored, AdaptiveRule, MovingAverage};
 
 use super::{DIFFERENT_TRACES_REMARK, condition};
-use crate::fields::{
-    BILLION, JsonFieldReader, MILLISECOND, SECOND, quotient_as_json, round_to_u64,
-};
+use crate::fields::{BILLION, JsonFieldReader, MILLISECOND, SECOND, quotient_as_json};
 use crate::policy_set::no_equivalent_error;
 use crate::remarks::{Error, Result, TranslationWarnings};
 
@@ -111,23 +109,13 @@ fn read_duration(fields: &mut JsonFieldReader, name: &str, default: u64) -> Resu
     }
 }
 
-fn parse_nanos(mut text: &str) -> Option<u64> {
-    let units = [
-        ("ns", 1.0),
-        ("us", 1e3),
-        ("ms", 1e6),
-        ("s", 1e9),
-        ("m", 60e9),
-        ("h", 3600e9),
-    ];
-    let mut sum = 0.0;
-    while !text.is_empty() {
-        let (number, rest) = text.split_at(text.find(char::is_alphabetic)?);
-        let (unit, nanos) = units.iter().find(|(unit, _)| rest.starts_with(unit))?;
-        sum += number.parse::<f64>().ok()? * nanos;
-        text = &rest[unit.len()..];
+/// Parses a duration. An empty text, which stands for a missing field, is zero.
+fn parse_nanos(text: &str) -> Option<u64> {
+    if text.is_empty() {
+        return Some(0);
     }
-    round_to_u64(sum)
+    let duration = takt_model::parse_duration(text).ok()?;
+    u64::try_from(duration.as_nanos()).ok()
 }
 
 pub(super) fn write_sampler(

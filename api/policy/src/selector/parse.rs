@@ -151,18 +151,12 @@ fn parse_number(word: &str) -> Option<Value> {
 
 /// Parses a duration such as `250ms` to an integer number of nanoseconds.
 fn parse_duration(word: &str) -> Option<Value> {
-    let (digits, unit) = word.split_at(word.find(|c: char| !c.is_ascii_digit())?);
-    let nanos = match unit {
-        "ns" => 1,
-        "us" => 1_000,
-        "ms" => 1_000_000,
-        "s" => 1_000_000_000,
-        "m" => 60_000_000_000,
-        "h" => 3_600_000_000_000,
-        _ => return None,
-    };
-    let count: i64 = digits.parse().ok()?;
-    count.checked_mul(nanos).map(Value::Int)
+    let unit = word.trim_start_matches(|c: char| c.is_ascii_digit());
+    if !matches!(unit, "ns" | "us" | "ms" | "s" | "m" | "h") {
+        return None;
+    }
+    let duration = takt_model::parse_duration(word).ok()?;
+    i64::try_from(duration.as_nanos()).ok().map(Value::Int)
 }
 
 /// A cursor over the selector's text.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use takt_model::attribute_rules::{
     AttributeAction, AttributeRule, AttributeRules, HASH_SECRET_FIELD, SensitiveValue,
 };
-use takt_model::{is_secret_override, mask_override, parse_duration};
+use takt_model::{format_fixed_point, is_secret_override, mask_override, parse_duration};
 
 use super::{format_amount, format_thousands, join_with_commas};
 use crate::time::DAY;
@@ -82,10 +82,8 @@ fn format_exactly(quantity: u128, units: &[(&str, u128)]) -> Option<String> {
     let fits = |size: u128| quantity >= size && (quantity * 100).is_multiple_of(size);
     let (unit, size) = units.iter().find(|(_, size)| fits(*size))?;
 
-    let hundredths = quantity * 100 / size;
-    let decimals = format!(".{:02}", hundredths % 100);
-    let decimals = decimals.trim_end_matches('0').trim_end_matches('.');
-    Some(format!("{}{decimals} {unit}", hundredths / 100))
+    let hundredths = (quantity * 100 / size).cast_signed();
+    Some(format!("{} {unit}", format_fixed_point(hundredths, 2, 0)))
 }
 
 /// Describes each attribute rule in a sentence. Returns rules of a newer version as they are stored.

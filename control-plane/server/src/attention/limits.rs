@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use takt_control_wire::takt::admin::v1 as wire;
 use takt_domain::ledger::budget::{BudgetKind, MonthlyBudget, monthly_budgets};
 use takt_domain::{OverrideLayer, ResourceKey, ResourceKind, State, TenantStatus, overrides};
-use takt_model::{TenantId, UnixNano};
+use takt_model::{ByteSize, TenantId, UnixNano, format_count};
 use tonic::Status;
 
 use super::throttling::current_throttling;
@@ -157,11 +157,6 @@ fn format_rejection(rejection: &wire::Rejection) -> String {
     }
 }
 
-fn format_count(count: u64, noun: &str) -> String {
-    let ending = if count == 1 { "" } else { "s" };
-    format!("{count} {noun}{ending}")
-}
-
 /// Returns a problem for the budget of which the tenant has used the most, if that is nearly all.
 fn budget_problem(tenant: &TenantId, budgets: &[MonthlyBudget]) -> Option<RankedProblem> {
     let used_percent = |budget: &MonthlyBudget| percent_of(budget.used, budget.budget);
@@ -172,7 +167,7 @@ fn budget_problem(tenant: &TenantId, budgets: &[MonthlyBudget]) -> Option<Ranked
     }
 
     let format = |quantity: u64| match budget.kind {
-        BudgetKind::ReceivedBytes => format_bytes(quantity),
+        BudgetKind::ReceivedBytes => ByteSize(quantity).format_approximately(),
         BudgetKind::Amount(currency) => {
             let hundredths = quantity.saturating_add(5_000) / 10_000;
             format!("{currency} {}.{:02}", hundredths / 100, hundredths % 100)
@@ -221,19 +216,6 @@ fn list_worst_first(
 fn percent_of(part: u64, whole: u64) -> u64 {
     let percent = u128::from(part) * 100 / u128::from(whole.max(1));
     u64::try_from(percent).unwrap_or(u64::MAX)
-}
-
-/// Formats a size with one decimal place, such as `1.9 GB`.
-fn format_bytes(bytes: u64) -> String {
-    let units = [("TB", 12), ("GB", 9), ("MB", 6), ("kB", 3)];
-    let Some((unit, digits)) = units
-        .into_iter()
-        .find(|(_, digits)| bytes >= 10_u64.pow(*digits))
-    else {
-        return format!("{bytes} bytes");
-    };
-    let tenths = bytes / 10_u64.pow(digits - 1);
-    format!("{}.{} {unit}", tenths / 10, tenths % 10)
 }
 
 #[cfg(test)]

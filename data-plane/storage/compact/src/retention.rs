@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use takt_model::{Limits, TenantId, UnixNano};
+use takt_model::{ByteSize, Limits, TenantId, UnixNano, format_count};
 use takt_store::Catalogue;
 
 use crate::plan::due_for_retention;
@@ -66,21 +66,13 @@ impl fmt::Display for RetentionImpact {
             self.all_blocks,
             self.tenant,
             self.traces,
-            approximate_size(self.bytes),
+            ByteSize(self.bytes).format_approximately(),
         )?;
         match self.keeps_some {
             true => f.write_str(", except for traces that `compaction.keep` retains."),
             false => f.write_str("."),
         }
     }
-}
-
-/// Formats a size in bytes, rounded down, in the largest binary unit that leaves at least two digits.
-fn approximate_size(bytes: u64) -> String {
-    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
-    let unit = units.into_iter().find(|(shift, _)| bytes >> shift >= 10);
-    let (shift, unit) = unit.unwrap_or((0, "bytes"));
-    format!("{} {unit}", bytes >> shift)
 }
 
 /// Spells out a duration in the largest unit that divides it, so that `6m` cannot be read as six months.
@@ -90,10 +82,7 @@ pub fn format_duration(duration: Duration) -> String {
     let units = [(86_400, "day"), (3600, "hour"), (60, "minute")];
     let fits = |(size, _): &(u64, &str)| seconds >= *size && seconds.is_multiple_of(*size);
     let (size, unit) = units.into_iter().find(fits).unwrap_or((1, "second"));
-    match seconds / size {
-        1 => format!("1 {unit}"),
-        count => format!("{count} {unit}s"),
-    }
+    format_count(seconds / size, unit)
 }
 
 #[cfg(test)]

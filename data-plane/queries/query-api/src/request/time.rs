@@ -68,14 +68,9 @@ pub(super) fn checked_range(start: UnixNano, end: UnixNano) -> Result<TimeRange,
     Ok(TimeRange { start, end })
 }
 
-/// Formats the whole seconds of a duration as Go does, for example `168h0m0s`.
+/// Formats a duration as Go does, for example `168h0m0s`.
 pub(super) fn format_go_duration(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
-        (0, 0, seconds) => format!("{seconds}s"),
-        (0, minutes, seconds) => format!("{minutes}m{seconds}s"),
-        (hours, minutes, seconds) => format!("{hours}h{minutes}m{seconds}s"),
-    }
+    takt_traceql::format_duration(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use expect_test::expect_file;
+use takt_model::DURATION_UNITS;
 
-use crate::duration::UNITS;
 use crate::names::{
     AggregateName, INTRINSIC_SCOPES, MetricsFunctionName, ORDER, PARENT, SecondStageName,
     StageName, WITH, attribute_scopes, constants, unscoped_intrinsics,
@@ -103,7 +103,7 @@ fn the_console_has_the_parsers_words() {
         array("METRICS_FUNCTIONS", functions),
         array("SECOND_STAGES", second_stages),
         array("CLAUSES", [ORDER, WITH]),
-        array("DURATION_UNITS", UNITS.map(|(unit, _)| unit)),
+        array("DURATION_UNITS", DURATION_UNITS.map(|(unit, _)| unit)),
         array("OPERATORS", operators()),
         array(
             "ARITHMETIC_OPERATORS",
@@ -141,7 +141,7 @@ fn the_lexer_knows_every_scope_unit_and_operator() {
     for (scope, _) in INTRINSIC_SCOPES {
         assert_eq!(only_token(&format!("{scope}:")), Token::Colon);
     }
-    for (unit, _) in UNITS {
+    for (unit, _) in DURATION_UNITS {
         assert_eq!(only_token(&format!("1{unit}2{unit}")), Token::Duration);
     }
     for operator in operators() {
