@@ -10,6 +10,7 @@ mod ids;
 pub mod journal;
 mod limits;
 mod named;
+mod percent;
 pub mod re2;
 mod redaction;
 mod rule_scopes;
@@ -30,6 +31,7 @@ pub use limits::{
     all_overrides, is_user_configurable, is_valid_cell_name, sanitise_label_name,
     suggest_similar_names,
 };
+pub use percent::percent_encode;
 pub use redaction::CriteriaReference;
 pub use rule_scopes::{combine_attribute_rules, combine_groups, is_rule_field};
 pub use rules::RuleGroups;

@@ -6,7 +6,8 @@ mod mask;
 use std::cmp::Reverse;
 use std::fmt;
 
-use url::{Position, Url, form_urlencoded};
+use percent_encoding::percent_decode_str;
+use url::{Position, Url};
 
 pub use headers::{is_secret_override, mask_override, unmask_override};
 pub use mask::mask_credentials;
@@ -98,13 +99,7 @@ impl SecretUrl {
 }
 
 fn percent_decode(text: &str) -> String {
-    // The parser of forms would give these three characters a meaning.
-    let text = text
-        .replace('+', "%2B")
-        .replace('&', "%26")
-        .replace('=', "%3D");
-    let fields = form_urlencoded::parse(text.as_bytes());
-    fields.map(|(name, _)| name).collect()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Replaces each of `secrets` in `text` with [`MASK`]. Use it on text from another server, which

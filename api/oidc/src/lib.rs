@@ -24,7 +24,6 @@ pub use keys::{
 };
 pub use sign_in::{
     AuthorizationCode, CodeExchangeError, OAuthClientConfig, ProviderMetadata, SignInFlow,
-    percent_encode,
 };
 
 /// Reason code of [`JwtError::KeysUnavailable`].

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use moka::future::Cache;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
-use takt_model::Secret;
+use takt_model::{Secret, percent_encode};
 use tokio::sync::Semaphore;
 
 use super::{FetchError, IssuerClient};
@@ -81,17 +80,6 @@ impl ProviderMetadata {
         }
         Ok(())
     }
-}
-
-/// Percent-encodes every character except the unreserved characters of a URL, such as ASCII letters and digits.
-#[must_use]
-pub fn percent_encode(text: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-        .remove(b'-')
-        .remove(b'.')
-        .remove(b'_')
-        .remove(b'~');
-    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// The reason why an authorization code could not be exchanged for an ID token.

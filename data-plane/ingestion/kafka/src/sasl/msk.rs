@@ -11,7 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chrono::{DateTime, Utc};
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use takt_kit::{Clock, Tasks};
-use takt_oidc::percent_encode;
+use takt_model::percent_encode;
 
 use super::{Token, TokenRefresher, TokenSource};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::Value;
 use takt_kit::Tasks;
-use takt_model::{Secret, SecretUrl};
-use takt_oidc::{IssuerClient, percent_encode};
+use takt_model::{Secret, SecretUrl, percent_encode};
+use takt_oidc::IssuerClient;
 
 use super::{Token, TokenRefresher, TokenSource};
 

@@ -11,7 +11,6 @@ use takt_wire::tempopb;
 use super::cells::{CellResponse, PendingCellRequests, query_other_cells, route_to_cells};
 use super::search::respond;
 use crate::base::error::{InvalidRequest, QueryError};
-use crate::base::request::parameters::escape_path_segment;
 use crate::base::request::{self, TagScopeParam};
 use crate::base::response::QueryResponse;
 use crate::executor::context::RequestContext;
@@ -193,7 +192,7 @@ async fn field_values(
     // Always use the v2 API for other cells, because it returns the types of the values.
     let path = format!(
         "/api/v2/search/tag/{}/values",
-        escape_path_segment(&field.to_string())
+        takt_model::percent_encode(&field.to_string())
     );
     let window = request.window.range();
     let bounds = tag_list_limits(context, tenants, request.limit);

@@ -4,12 +4,11 @@ use axum::body::Body;
 use axum::extract::Request;
 use chrono::{DateTime, SecondsFormat};
 use http::{Method, Uri};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rmcp::model::JsonObject;
 use serde_json::{Value as Json, json};
 use takt_endpoints::parameters::{END, START};
 use takt_endpoints::{ParameterKind, table};
-use takt_model::UnixNano;
+use takt_model::{UnixNano, percent_encode};
 use takt_trace_view::diff::DiffFormat;
 use takt_traceql::QueryBody;
 
@@ -316,14 +315,4 @@ fn missing_argument(name: &str) -> String {
 fn rfc3339(moment: UnixNano) -> String {
     let nanos = i64::try_from(moment.0).unwrap_or(i64::MAX);
     DateTime::from_timestamp_nanos(nanos).to_rfc3339_opts(SecondsFormat::AutoSi, true)
-}
-
-/// Percent-encodes everything except the unreserved characters of a URL.
-fn percent_encode(text: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-        .remove(b'-')
-        .remove(b'.')
-        .remove(b'_')
-        .remove(b'~');
-    utf8_percent_encode(text, ESCAPED).to_string()
 }

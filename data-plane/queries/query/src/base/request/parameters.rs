@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use takt_model::{TimeRange, UnixNano};
 
 use super::{
@@ -11,12 +10,6 @@ use super::{
 };
 
 pub(crate) type Parameters = Vec<(&'static str, String)>;
-
-/// Percent-encodes one segment of a path.
-pub(crate) fn escape_path_segment(text: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
-    utf8_percent_encode(text, ESCAPED).to_string()
-}
 
 /// Returns the `start` and `end` parameters, rounded outward to the whole seconds that Tempo expects.
 pub(crate) fn window_parameters(window: RequestWindow) -> Parameters {
