@@ -18,6 +18,54 @@ use crate::lane::new_live_store;
 use crate::sampler::{Sampler, SamplerDeps, SamplerGroup, SamplerHandle};
 use crate::{JournalTopics, LaneDeps, Metrics, QueryAdapter, Settings};
 
+/// The stages of a standby in either kind of cluster, before they run.
+pub(crate) struct StandbyStages {
+    pub(crate) kept: LiveStore,
+    pub(crate) dropped: LiveStore,
+    pub(crate) sampler: Sampler,
+    pub(crate) handle: SamplerHandle,
+}
+
+impl StandbyStages {
+    pub(crate) fn new(
+        topics: JournalTopics,
+        samplers: SamplerGroup,
+        settings: &Settings,
+        deps: &LaneDeps,
+    ) -> Self {
+        // The exported metrics describe only the spans that this process stores.
+        let metrics = Metrics::default();
+        let live_store = |log: &OpenedLog, settings| {
+            let live = new_live_store(log, settings, &metrics.kept, None, deps);
+            live.start_from_checkpoints(&log.checkpoints);
+            live
+        };
+        let kept = live_store(&topics.spans, settings.kept.live);
+        let dropped = live_store(&topics.dropped, settings.dropped.live);
+
+        let sampler_deps = SamplerDeps {
+            arrivals: topics.arrivals,
+            decisions: topics.decisions,
+            spans: topics.spans,
+            dropped: topics.dropped,
+            learned: None,
+            view: deps.view.clone(),
+            clock: Arc::clone(&deps.clock),
+            meter: None,
+            samplers,
+            metrics: metrics.sampler,
+            warnings: metrics.sampling_warnings,
+        };
+        let (sampler, handle) = Sampler::new(settings.sampler, sampler_deps);
+        Self {
+            kept,
+            dropped,
+            sampler,
+            handle,
+        }
+    }
+}
+
 /// The spans of a journal's snapshot that are not in blocks.
 #[derive(Debug)]
 pub struct StandbyLane {
@@ -36,31 +84,17 @@ impl StandbyLane {
         deps: &LaneDeps,
         tasks: &Tasks,
     ) -> Self {
-        // The exported metrics describe only the spans that this process stores.
-        let metrics = Metrics::default();
-        let start_live_store = |log: &OpenedLog, settings| {
-            let live = new_live_store(log, settings, &metrics.kept, None, deps);
-            live.start_from_checkpoints(&log.checkpoints);
+        let samplers = SamplerGroup::Processes(deps.shard_sizes.clone());
+        let StandbyStages {
+            kept,
+            dropped,
+            sampler,
+            handle,
+        } = StandbyStages::new(topics, samplers, settings, deps);
+        for live in [&kept, &dropped] {
             spawn_stage(tasks, "standby_live_store", live.clone().run(tasks.clone()));
-            live
-        };
-        let kept = start_live_store(&topics.spans, settings.kept.live);
-        let dropped = start_live_store(&topics.dropped, settings.dropped.live);
+        }
 
-        let sampler_deps = SamplerDeps {
-            arrivals: topics.arrivals,
-            decisions: topics.decisions,
-            spans: topics.spans,
-            dropped: topics.dropped,
-            learned: None,
-            view: deps.view.clone(),
-            clock: Arc::clone(&deps.clock),
-            meter: None,
-            samplers: SamplerGroup::Processes(deps.shard_sizes.clone()),
-            metrics: metrics.sampler,
-            warnings: metrics.sampling_warnings,
-        };
-        let (sampler, handle) = Sampler::new(settings.sampler, sampler_deps);
         let sampling = Box::pin(sampler.run(tasks.clone()));
         let deciding = decide_all(handle, settings.sampler.wait, Arc::clone(&deps.clock));
         let (finish, has_sampled) = watch::channel(false);

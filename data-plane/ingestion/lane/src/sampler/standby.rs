@@ -7,16 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use takt_journal::OpenedLog;
 use takt_kit::Tasks;
 use takt_live::{LiveStore, Segment};
 use takt_model::{TenantId, TraceId};
 use takt_peers::JournalEpoch;
 use takt_recent::{LaneReader, LiveStoreReader, MAX_SAMPLER_LAG, SamplerReader};
 
-use super::{Sampler, SamplerDeps};
-use crate::lane::new_live_store;
-use crate::{JournalTopics, LaneDeps, Metrics, Settings};
+use super::SamplerGroup;
+use crate::standby::StandbyStages;
+use crate::{JournalTopics, LaneDeps, Settings};
 
 /// The spans of a partition that its own sampler has not copied to Kafka or stored in blocks.
 #[derive(Debug, Clone)]
@@ -44,35 +43,23 @@ impl StandbySampler {
         deps: &LaneDeps,
         tasks: &Tasks,
     ) -> Self {
-        // The exported metrics describe only the spans that this process stores.
-        let metrics = Metrics::default();
-        let sampler_deps = SamplerDeps {
-            arrivals: topics.arrivals,
-            decisions: topics.decisions,
-            spans: topics.spans.clone(),
-            dropped: topics.dropped.clone(),
-            learned: None,
-            view: deps.view.clone(),
-            clock: Arc::clone(&deps.clock),
-            meter: None,
-            samplers: super::SamplerGroup::Partitions,
-            metrics: metrics.sampler.clone(),
-            warnings: metrics.sampling_warnings.clone(),
-        };
-        let (mut sampler, handle) = Sampler::new(settings.sampler, sampler_deps);
+        let StandbyStages {
+            kept,
+            dropped,
+            mut sampler,
+            handle,
+        } = StandbyStages::new(topics, SamplerGroup::Partitions, settings, deps);
         sampler.owns_arrivals = false;
         tasks.spawn("standby_sampler", Box::pin(sampler.run(tasks.clone())));
 
-        let start_live_store = |log: &OpenedLog, settings| {
-            let live = new_live_store(log, settings, &metrics.kept, None, deps);
-            live.start_from_checkpoints(&log.checkpoints);
+        let start_live_store = |live: LiveStore| {
             tasks.spawn("standby_live_store", live.clone().run(tasks.clone()));
             let sampler = handle.reader.clone();
             Arc::new(SampledSpans { live, sampler })
         };
         Self {
-            kept: start_live_store(&topics.spans, settings.kept.live),
-            dropped: start_live_store(&topics.dropped, settings.dropped.live),
+            kept: start_live_store(kept),
+            dropped: start_live_store(dropped),
             epoch,
         }
     }
