@@ -279,64 +279,62 @@ fn register_invoice_handlers(methods: &mut HandlerRegistry) {
 /// Registers the handlers that change an invoice's status.
 fn register_invoice_status_handlers(methods: &mut HandlerRegistry) {
     methods.add_unary(|call, request: wire::FinaliseInvoiceRequest| async move {
-        let (tenant, id) = (
-            parse_tenant(&request.tenant)?,
-            parse_uuid(&request.invoice, "invoice")?,
-        );
-        let command = Command::FinaliseInvoice {
-            tenant: tenant.clone(),
-            invoice: id,
+        let command = |tenant, invoice| Command::FinaliseInvoice {
+            tenant,
+            invoice,
             if_match: call.expected_version(),
         };
-        let invoice = |state: &State| find_invoice(state, &tenant, id);
-        let (outcome, invoice) = call.execute_and_get(command, invoice).await?;
+        let (outcome, invoice) =
+            change_invoice(&call, &request.tenant, &request.invoice, command).await?;
         Ok(wire::FinaliseInvoiceResponse { outcome, invoice })
     });
     methods.add_unary(|call, request: wire::PayInvoiceRequest| async move {
-        let (tenant, id) = (
-            parse_tenant(&request.tenant)?,
-            parse_uuid(&request.invoice, "invoice")?,
-        );
-        let command = Command::PayInvoice {
-            tenant: tenant.clone(),
-            invoice: id,
+        let command = |tenant, invoice| Command::PayInvoice {
+            tenant,
+            invoice,
             reference: request.reference,
             if_match: call.expected_version(),
         };
-        let invoice = |state: &State| find_invoice(state, &tenant, id);
-        let (outcome, invoice) = call.execute_and_get(command, invoice).await?;
+        let (outcome, invoice) =
+            change_invoice(&call, &request.tenant, &request.invoice, command).await?;
         Ok(wire::PayInvoiceResponse { outcome, invoice })
     });
     methods.add_unary(|call, request: wire::WriteOffInvoiceRequest| async move {
-        let (tenant, id) = (
-            parse_tenant(&request.tenant)?,
-            parse_uuid(&request.invoice, "invoice")?,
-        );
-        let command = Command::WriteOffInvoice {
-            tenant: tenant.clone(),
-            invoice: id,
+        let command = |tenant, invoice| Command::WriteOffInvoice {
+            tenant,
+            invoice,
             reason: request.reason,
             if_match: call.expected_version(),
         };
-        let invoice = |state: &State| find_invoice(state, &tenant, id);
-        let (outcome, invoice) = call.execute_and_get(command, invoice).await?;
+        let (outcome, invoice) =
+            change_invoice(&call, &request.tenant, &request.invoice, command).await?;
         Ok(wire::WriteOffInvoiceResponse { outcome, invoice })
     });
     methods.add_unary(|call, request: wire::VoidInvoiceRequest| async move {
-        let (tenant, id) = (
-            parse_tenant(&request.tenant)?,
-            parse_uuid(&request.invoice, "invoice")?,
-        );
-        let command = Command::VoidInvoice {
-            tenant: tenant.clone(),
-            invoice: id,
+        let command = |tenant, invoice| Command::VoidInvoice {
+            tenant,
+            invoice,
             reason: request.reason,
             if_match: call.expected_version(),
         };
-        let invoice = |state: &State| find_invoice(state, &tenant, id);
-        let (outcome, invoice) = call.execute_and_get(command, invoice).await?;
+        let (outcome, invoice) =
+            change_invoice(&call, &request.tenant, &request.invoice, command).await?;
         Ok(wire::VoidInvoiceResponse { outcome, invoice })
     });
+}
+
+/// Executes a command on an invoice, and returns the changed invoice.
+async fn change_invoice(
+    call: &AdminCallContext,
+    tenant: &str,
+    invoice: &str,
+    command: impl FnOnce(TenantId, Uuid) -> Command,
+) -> Result<(Option<wire::Outcome>, Option<wire::Invoice>), Status> {
+    let tenant = parse_tenant(tenant)?;
+    let id = parse_uuid(invoice, "invoice")?;
+    let find = |state: &State| find_invoice(state, &tenant, id);
+    call.execute_and_get(command(tenant.clone(), id), find)
+        .await
 }
 
 /// The sort key and page token of a credit, commitment or invoice, in a list that can span several tenants.

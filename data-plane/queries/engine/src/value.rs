@@ -201,7 +201,7 @@ fn apply_equality(op: BinaryOp, equal: bool) -> bool {
     }
 }
 
-fn apply_ordering(op: BinaryOp, order: Option<Ordering>) -> bool {
+pub(crate) fn apply_ordering(op: BinaryOp, order: Option<Ordering>) -> bool {
     let Some(order) = order else { return false };
     match op {
         BinaryOp::Eq => order.is_eq(),

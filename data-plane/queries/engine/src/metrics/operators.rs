@@ -14,6 +14,7 @@ use super::partial::cmp_values;
 use super::series::{NAME, Series, cmp_labels, label_sort_key};
 use crate::EvalAborted;
 use crate::guard::ResourceGuard;
+use crate::value::apply_ordering;
 
 /// An operand of arithmetic.
 pub(super) enum Operand {
@@ -110,23 +111,11 @@ fn filter_samples(mut series: Vec<Series>, op: BinaryOp, value: f64) -> Vec<Seri
     series
 }
 
-#[expect(clippy::float_cmp, reason = "a query may ask for just this")]
 fn compare_sample(op: BinaryOp, sample: f64, value: f64) -> bool {
-    match op {
-        BinaryOp::Eq => sample == value,
-        BinaryOp::Ne => !sample.is_nan() && sample != value,
-        BinaryOp::Lt => sample < value,
-        BinaryOp::Le => sample <= value,
-        BinaryOp::Gt => sample > value,
-        BinaryOp::Ge => sample >= value,
-        BinaryOp::Add
-        | BinaryOp::Sub
-        | BinaryOp::Mul
-        | BinaryOp::Div
-        | BinaryOp::Mod
-        | BinaryOp::Pow
-        | BinaryOp::And
-        | BinaryOp::Or => false,
+    match sample.partial_cmp(&value) {
+        // Every number differs from NaN, but a sample that is NaN passes no comparison.
+        None => matches!(op, BinaryOp::Ne) && !sample.is_nan(),
+        order => apply_ordering(op, order),
     }
 }
 
