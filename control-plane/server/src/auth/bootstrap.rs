@@ -85,7 +85,11 @@ fn create_private_file(
     path: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
-    if let Some(parent) = path.parent() {
+    // An existing directory keeps its mode, because `control.admin_token_file` may be outside Takt's own.
+    if let Some(parent) = path.parent()
+        && !parent.as_os_str().is_empty()
+        && !parent.exists()
+    {
         takt_kit::file::create_private_dir(parent)?;
     }
     let mut options = OpenOptions::new();
