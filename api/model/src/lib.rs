@@ -10,6 +10,7 @@ mod ids;
 pub mod journal;
 mod limits;
 mod named;
+mod percent;
 pub mod re2;
 mod redaction;
 mod rule_scopes;
@@ -30,6 +31,7 @@ pub use limits::{
     all_overrides, is_user_configurable, is_valid_cell_name, sanitise_label_name,
     suggest_similar_names,
 };
+pub use percent::percent_encode;
 pub use redaction::CriteriaReference;
 pub use rule_scopes::{combine_attribute_rules, combine_groups, is_rule_field};
 pub use rules::RuleGroups;
@@ -40,5 +42,6 @@ pub use secret::{
 pub use spans::{KINDS, STATUSES};
 pub use time::{TimeRange, UnixNano};
 pub use units::{
-    ByteSize, UnitError, format_duration, format_float, parse_duration, parse_whole_number,
+    ByteSize, DURATION_UNITS, UnitError, format_count, format_duration, format_fixed_point,
+    format_float, parse_duration, parse_whole_number,
 };
