@@ -233,7 +233,7 @@ async fn outdated_rollups_and_their_corrections_are_not_read() {
         let file = file.unwrap().path();
         let change = std::fs::read_to_string(&file).unwrap();
         if change.contains(&partition.id.to_string()) {
-            std::fs::write(file, change.replace(r#""revision":2,"#, "")).unwrap();
+            std::fs::write(file, change.replace(r#""revision":3,"#, "")).unwrap();
         }
     }
     assert_eq!(observe().await, (expected, 0));

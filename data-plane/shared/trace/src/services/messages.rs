@@ -75,16 +75,14 @@ const MIN_TOKEN_BYTES: usize = 8;
 /// Keys whose values programs generate, so that a plain word after them is the start of a cause.
 const GENERATED_KEYS: [&str; 3] = [" token", " cookie", " authorization"];
 const MAX_PLAIN_WORD_BYTES: usize = 12;
+/// The endings of names that programs number, as in `HikariPool-1`. Other names can be a user's.
+const NUMBERED_NAMES: [&str; 3] = ["pool", "thread", "worker"];
 
-/// Returns the first line of an error message, with `?` for each quoted string, each value of a key
-/// such as `password`, and each word with a digit, `@` or `/`. Status and error codes are kept.
+/// Returns the [summary](summary_line) of an error message, with `?` for each quoted string, each
+/// value of a key such as `password`, and each word with a digit, `@` or `/`. Status and error codes
+/// are kept.
 pub(super) fn message_pattern(message: &str) -> String {
-    let line = message.trim_start().lines().next().unwrap_or_default();
-    let line = &line[..line.floor_char_boundary(MAX_LINE_BYTES)];
-    let varies =
-        |text: &str| text.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'));
-
-    let marked = mark_values(line);
+    let marked = mark_values(&summary_line(message));
     let words = Vec::from_iter(marked.split_whitespace());
     let mut pattern = String::new();
     for (position, word) in words.iter().enumerate() {
@@ -95,8 +93,7 @@ pub(super) fn message_pattern(message: &str) -> String {
         } else {
             // Chinese and Japanese have no spaces, so a word also ends where their characters begin.
             for part in split_by_script(word) {
-                let kept = if varies(part) { "?" } else { part };
-                pattern.extend(kept.chars().map(|it| if it == VALUE { '?' } else { it }));
+                pattern.push_str(&mask_word(part).replace(VALUE, "?"));
                 // The rest of the word may belong to the path, and name a person.
                 if part.contains('/') {
                     break;
@@ -110,6 +107,46 @@ pub(super) fn message_pattern(message: &str) -> String {
     }
     pattern.truncate(pattern.floor_char_boundary(MAX_PATTERN_BYTES));
     mask_pattern(&pattern)
+}
+
+/// Returns the first line of a message. A line that ends with a colon only introduces the next one,
+/// so that line is appended.
+fn summary_line(message: &str) -> String {
+    let message = message.trim_start();
+    let message = &message[..message.floor_char_boundary(MAX_LINE_BYTES)];
+
+    let mut lines = Vec::new();
+    for line in message.lines().map(str::trim).filter(|it| !it.is_empty()) {
+        lines.push(line);
+        if !line.ends_with(':') {
+            break;
+        }
+    }
+    lines.join(" ")
+}
+
+fn varies(text: &str) -> bool {
+    text.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'))
+}
+
+/// Replaces a word with `?` if it varies. A label that says what the value is stays, as in `idle=?`.
+fn mask_word(word: &str) -> String {
+    if !varies(word) {
+        return word.to_owned();
+    }
+
+    let text = word.trim_start_matches(['(', '[', '{']);
+    let value = text.trim_start_matches(|it: char| it.is_ascii_alphabetic() || it == '_');
+    let name = &text[..text.len() - value.len()];
+    let has_label = (!name.is_empty() && value.starts_with('='))
+        || (value.starts_with('-') && ends_with_any(name, &NUMBERED_NAMES));
+    if !has_label {
+        return "?".to_owned();
+    }
+
+    let label = &word[..=word.len() - value.len()];
+    let punctuation = &value[value.trim_end_matches([',', ';', ')', ']', '}']).len()..];
+    format!("{label}?{punctuation}")
 }
 
 /// Masks the values that are left in a pattern, because replacing words and truncating can break a
@@ -383,6 +420,37 @@ mod tests {
     }
 
     #[test]
+    fn the_label_of_a_value_is_kept() {
+        assert_patterns(&[
+            (
+                "HikariPool-1 - Connection is not available, request timed out after 30000ms \
+                 (total=10, active=10, idle=0, waiting=5)",
+                "HikariPool-? - Connection is not available, request timed out after ? \
+                 (total=?, active=?, idle=?, waiting=?)",
+            ),
+            ("no file path=/home/ada/a.txt", "no file path=?"),
+            ("no account ada-17", "no account ?"),
+            ("bad value YWRh0mFi==", "bad value ?"),
+        ]);
+    }
+
+    #[test]
+    fn a_line_that_ends_with_a_colon_continues_in_the_next() {
+        assert_patterns(&[
+            (
+                "RPC terminated with:\n\tstatus = StatusCode.UNAVAILABLE\n\tdetails = no",
+                "RPC terminated with: status = StatusCode.UNAVAILABLE",
+            ),
+            (
+                "\nfailed:\r\n\r\ncause: \nfull\nmore",
+                "failed: cause: full",
+            ),
+            ("wrong password:\nhunter", "wrong password: ?"),
+            ("failed:\n", "failed:"),
+        ]);
+    }
+
+    #[test]
     fn quoted_values_are_masked_wherever_they_start() {
         assert_patterns(&[
             (
@@ -505,7 +573,7 @@ mod tests {
             ("status 1234567", "status ?"),
             ("ORD-12345: no such order", "? no such order"),
             ("no employee E12345", "no employee ?"),
-            ("id=7,status=500", "?"),
+            ("id=7,status=500", "id=?"),
             ("error: 10.0.0.1:443", "error: ?"),
             ("(17, 4) is outside", "? ? is outside"),
         ]);

@@ -42,6 +42,10 @@ pub(super) struct RootCause<'a> {
 pub(super) fn find_root_cause(stack_trace: &str) -> RootCause<'_> {
     let chain = parse::parse_chain(stack_trace);
     let heading = chain.iter().skip(1).rev().find_map(|it| it.heading);
+    let heading = heading.map(|it| Heading {
+        message: parse::with_continuation(stack_trace, it.message),
+        ..it
+    });
 
     // A cause from a library's own thread has no frame of the application, but its wrapper does.
     let innermost_frames = |owner: Owner| {

@@ -10,7 +10,7 @@ use crate::Extent;
 /// The revision of the rules by which this build counts spans and chooses the rollups to store.
 /// Raising it makes queries ignore the stored rollups, and the index job rebuild them. Unlike after
 /// a new format version, the previous release can still read the results.
-const REVISION: u32 = 2;
+const REVISION: u32 = 3;
 
 /// The rollups of the same spans in different resolutions. `T` stands for a stored part: its location, or its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

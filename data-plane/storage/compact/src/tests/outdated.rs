@@ -17,7 +17,7 @@ const OUTDATED_PARTITIONS: [(&str, &str); 2] = [
     (r#""compared":"all""#, r#""compared":"overlapping""#),
 ];
 const OUTDATED_ROLLUPS: [(&str, &str); 2] =
-    [(r#""revision":2,"#, ""), (r#""rollups":"#, r#""rollup":"#)];
+    [(r#""revision":3,"#, ""), (r#""rollups":"#, r#""rollup":"#)];
 
 /// Returns a tenant with two indexed blocks that share two traces. Replaces a text in the catalogue.
 async fn upgraded_tenant(replacement: (&str, &str)) -> Tenant {

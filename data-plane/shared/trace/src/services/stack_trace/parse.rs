@@ -54,6 +54,31 @@ fn parse_heading(line: &str) -> Option<Heading<'_>> {
         .then_some(Heading { kind, message })
 }
 
+/// Extends `message`, which is a part of `stack_trace`, by the lines that it introduces with a colon.
+pub(super) fn with_continuation<'a>(stack_trace: &'a str, message: &'a str) -> &'a str {
+    let first_byte = message.as_bytes().first();
+    let Some(start) = first_byte.and_then(|it| stack_trace.as_bytes().element_offset(it)) else {
+        return message;
+    };
+
+    let text = &stack_trace[start..];
+    let mut end = message.len();
+    while text[..end].trim_end().ends_with(':')
+        && let Some((rest, following)) = text[end..].split_once('\n')
+        && rest.trim().is_empty()
+        && let Some(line) = following.lines().next()
+        && is_message_line(line)
+    {
+        end += rest.len() + 1 + line.len();
+    }
+    &text[..end]
+}
+
+fn is_message_line(line: &str) -> bool {
+    let text = line.trim();
+    !text.is_empty() && detect_language(line).is_none() && shared_frame_count(text).is_none()
+}
+
 fn exception_with(heading: Option<Heading<'_>>) -> Exception<'_> {
     Exception {
         heading,

@@ -17,6 +17,24 @@ fn assert_cause(stack_trace: &str, cause: &str, frames: &[&str]) {
 }
 
 #[test]
+fn the_message_of_a_cause_continues_after_a_colon() {
+    for (message, expected) in [
+        (
+            "ended with:\n\tstatus = DENIED\n\tmore",
+            "ended with:\n\tstatus = DENIED",
+        ),
+        ("ended with:", "ended with:"),
+        ("ended\nmore", "ended"),
+    ] {
+        assert_cause(
+            &format!("Failed\nCaused by: RpcError: {message}\n\tat shop.Stock.take(Stock.java:3)"),
+            &format!("RpcError: {expected}"),
+            &["shop.Stock.take"],
+        );
+    }
+}
+
+#[test]
 fn java_skips_libraries_proxies_and_suppressed_exceptions() {
     assert_cause(
         "java.util.concurrent.CompletionException: failed
