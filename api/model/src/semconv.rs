@@ -133,6 +133,8 @@ attributes! {
 
     /// OpenTracing's mark of a failed span.
     IS_ERROR: ["error"];
+    /// The reason phrase of a response. Browsers report here why a request got no response.
+    HTTP_STATUS_TEXT: ["http.status_text"];
     ENVOY_RESPONSE_FLAGS: ["response_flags"];
     /// The application beside which an Istio sidecar runs.
     ISTIO_SERVICE: ["istio.canonical_service"];

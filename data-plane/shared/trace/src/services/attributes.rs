@@ -59,6 +59,7 @@ span_attributes! {
     rpc_method: semconv::RPC_METHOD,
     rpc_status_code: semconv::RPC_STATUS,
     http_status: semconv::HTTP_STATUS,
+    http_status_text: semconv::HTTP_STATUS_TEXT,
     error_type: [semconv::ERROR_TYPE],
     is_error: semconv::IS_ERROR,
     proxy_flags: semconv::ENVOY_RESPONSE_FLAGS,

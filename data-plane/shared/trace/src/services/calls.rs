@@ -312,7 +312,7 @@ impl<'a> CallFinder<'_, 'a> {
         let (tree, attributes) = (self.tree, self.attributes);
         let reports_cancellation = |row| {
             attributes.has_client_disconnected(row)
-                || tree.exceptions.error(row, attributes).is_cancellation()
+                || tree.exceptions.is_cancellation(row, attributes)
         };
         let is_callee_blameless = match server {
             Some(server) => !tree.has_failed(server) || reports_cancellation(server),

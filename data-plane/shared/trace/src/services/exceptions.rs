@@ -8,14 +8,17 @@ use crate::SpanColumns;
 
 const MAX_TYPE_BYTES: usize = 128;
 /// Parts of the types and messages with which libraries report a cancellation, in lower case.
-const CANCELLATIONS: [&str; 6] = [
+const CANCELLATIONS: [&str; 7] = [
     "canceled",
     "cancelled",
     "cancellation",
     "aborterror",
     "operation was aborted",
     "aborted a request",
+    "is aborted",
 ];
+/// The event with which browsers report that a page has aborted an `XMLHttpRequest`.
+const ABORT_EVENT: &str = "abort";
 /// Some libraries implement a timeout by cancelling, and mention both.
 const TIMEOUTS: [&str; 3] = ["timeout", "timed out", "deadline"];
 
@@ -65,6 +68,20 @@ impl<'a> Exceptions<'a> {
             stack_trace: from_event(&self.stack_traces).unwrap_or_default(),
         }
     }
+
+    /// Whether the span at `row` says that its work was cancelled, and not because of a timeout.
+    pub(super) fn is_cancellation(&self, row: u32, attributes: &SpanAttributes<'a>) -> bool {
+        let error = self.error(row, attributes);
+        let status_text = attributes.http_status_text.text(row).unwrap_or_default();
+        let text = format!("{} {} {status_text}", error.kind, first_line(error.message));
+        let text = text.to_ascii_lowercase();
+        let mentions = |words: &[&str]| words.iter().any(|it| text.contains(it));
+
+        let events = &self.spans.events;
+        let is_abort = |event: u32| events.names.text(events.name[event as usize]) == ABORT_EVENT;
+        (mentions(&CANCELLATIONS) || self.spans.event_rows(row).any(is_abort))
+            && !mentions(&TIMEOUTS)
+    }
 }
 
 impl ReportedError<'_> {
@@ -82,13 +99,6 @@ impl ReportedError<'_> {
             wrapper: &wrapper[..wrapper.floor_char_boundary(MAX_TYPE_BYTES)],
         };
         description.to_string()
-    }
-
-    /// Whether the error says that the work was cancelled, and not because of a timeout.
-    pub(super) fn is_cancellation(self) -> bool {
-        let text = format!("{} {}", self.kind, first_line(self.message)).to_ascii_lowercase();
-        let mentions = |words: &[&str]| words.iter().any(|it| text.contains(it));
-        mentions(&CANCELLATIONS) && !mentions(&TIMEOUTS)
     }
 }
 

@@ -176,6 +176,36 @@ async fn a_call_that_its_caller_cancels_does_not_make_the_callee_unreachable() {
 }
 
 #[tokio::test]
+async fn a_request_that_a_browser_aborts_does_not_make_the_server_unreachable() {
+    for (status_text, event, expected) in [
+        (
+            "signal is aborted without reason",
+            "fetchStart",
+            "stock 5 0",
+        ),
+        ("The user aborted a request.", "fetchStart", "stock 5 0"),
+        ("", "abort", "stock 5 0"),
+        ("signal timed out", "fetchStart", "stock 5 0 unreachable"),
+        ("", "timeout", "stock 5 0 unreachable"),
+    ] {
+        let spans = five(|n| {
+            let request = call(n, 2, "stock").with("http.status_code", "0");
+            [
+                step(n, 1, 0, "app", SERVER),
+                request.with("http.status_text", status_text).event(event),
+                step(n, 3, 2, "stock", SERVER),
+            ]
+        });
+        let report = report(&spans).await;
+        let found = services(&report);
+        assert!(
+            found.iter().any(|it| *it == expected),
+            "{status_text} {event}: {found:?}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_long_wait_for_a_silent_callee_is_a_timeout_even_if_it_is_cancelled() {
     for (millis, expected) in [
         (50, "app 5 5 failing"),
