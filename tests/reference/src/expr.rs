@@ -305,6 +305,7 @@ fn intrinsic_values(
         Intrinsic::InstrumentationName => text(item.scope.map_or("", |scope| &scope.name)),
         Intrinsic::InstrumentationVersion => text(item.scope.map_or("", |scope| &scope.version)),
         Intrinsic::AnyAttribute => return any_attribute(item),
+        Intrinsic::ErrorGroup => unreachable!("the reference has no service model"),
         Intrinsic::EventName => {
             return selected_items(&span.events, only.event)
                 .map(|event| text(&event.name))

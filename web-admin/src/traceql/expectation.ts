@@ -26,6 +26,7 @@ export type Expectation =
 type Omitted =
   | "span:id"
   | "span:parentID"
+  | "span:errorGroup"
   | "trace:id"
   | "event:name"
   | "event:timeSinceStart"

@@ -177,15 +177,16 @@ impl ColumnEvaluator<'_> {
                     test.matches(FieldValue::Int(family.child_count(row)))
                 })
             }
-            Intrinsic::NestedSetLeft | Intrinsic::NestedSetRight | Intrinsic::NestedSetParent => {
-                self.filter(candidates, |row| {
-                    let mut holds = false;
-                    let at = SpanCursor::for_span(row);
-                    self.reader
-                        .read_field(&leaf.field, at, &mut |value| holds = test.matches(value));
-                    holds
-                })
-            }
+            Intrinsic::ErrorGroup
+            | Intrinsic::NestedSetLeft
+            | Intrinsic::NestedSetRight
+            | Intrinsic::NestedSetParent => self.filter(candidates, |row| {
+                let mut holds = false;
+                let at = SpanCursor::for_span(row);
+                self.reader
+                    .read_field(&leaf.field, at, &mut |value| holds = test.matches(value));
+                holds
+            }),
             Intrinsic::TraceId
             | Intrinsic::TraceRootName
             | Intrinsic::TraceRootService

@@ -357,6 +357,7 @@ fn leaf_cost(field: &Field) -> u8 {
             | Intrinsic::LinkSpanId => 5,
             Intrinsic::AnyAttribute
             | Intrinsic::ChildCount
+            | Intrinsic::ErrorGroup
             | Intrinsic::NestedSetLeft
             | Intrinsic::NestedSetRight
             | Intrinsic::NestedSetParent => 7,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use takt_trace::{Column, Projection};
+use takt_trace::{Column, Projection, services};
 use takt_traceql::{Field, FieldKind, Filter, Intrinsic, Scope, SpanRelation};
 
 use crate::pipeline::{PipelineStep, SpansetOperand, aggregate_argument, for_each_aggregate};
@@ -114,7 +114,13 @@ fn add_field(field: &Field, columns: &mut BTreeSet<Column>) {
     match &field.kind {
         FieldKind::Attribute(scope, key) => add_attribute(*scope, key, columns),
         FieldKind::Intrinsic(intrinsic) => {
-            columns.extend(intrinsic_columns(*intrinsic).iter().cloned())
+            columns.extend(intrinsic_columns(*intrinsic).iter().cloned());
+            if *intrinsic == Intrinsic::ErrorGroup
+                && let Projection::Only(model) =
+                    services::columns().union(services::error_columns())
+            {
+                columns.extend(model);
+            }
         }
     }
 }
@@ -148,7 +154,9 @@ fn intrinsic_columns(intrinsic: Intrinsic) -> &'static [Column] {
         Intrinsic::Kind => &[Column::Kind],
         Intrinsic::SpanId => &[Column::SpanId],
         Intrinsic::ParentId => &[Column::ParentId],
-        Intrinsic::ChildCount => &[Column::Parent, Column::ParentId, Column::SpanId],
+        Intrinsic::ChildCount | Intrinsic::ErrorGroup => {
+            &[Column::Parent, Column::ParentId, Column::SpanId]
+        }
         Intrinsic::NestedSetLeft | Intrinsic::NestedSetRight | Intrinsic::NestedSetParent => &[
             Column::Parent,
             Column::ParentId,

@@ -1,6 +1,10 @@
 //! Reads fields and evaluates expressions one row at a time, for conditions that are not leaves.
 
+use std::cell::OnceCell;
+use std::collections::HashMap;
+
 use takt_model::SpanId;
+use takt_trace::services::{ErrorDescription, ServiceModel};
 use takt_trace::{NO_ROW, SpanColumns};
 use takt_traceql::{BinaryOp, Expr, Field, FieldKind, Intrinsic, Kind, Scope, Status, UnaryOp};
 
@@ -40,6 +44,8 @@ type ValueSink<'e> = &'e mut dyn FnMut(FieldValue<'_>);
 pub(crate) struct RowReader<'a> {
     pub(crate) columns: &'a SpanColumns,
     pub(crate) parent_lookup: ParentLookup<'a>,
+    /// The description of the error of each span in which a failure began.
+    errors: OnceCell<HashMap<u32, String>>,
 }
 
 impl<'a> RowReader<'a> {
@@ -47,7 +53,17 @@ impl<'a> RowReader<'a> {
         Self {
             columns,
             parent_lookup: ParentLookup::new(columns),
+            errors: OnceCell::new(),
         }
+    }
+
+    /// Returns the error group in which reports count the span, if a failure began in it.
+    fn error_group(&self, span: u32) -> Option<&str> {
+        let errors = self.errors.get_or_init(|| {
+            let origins = ServiceModel::new(self.columns).failure_origins.into_iter();
+            origins.map(|it| (it.row, it.description)).collect()
+        });
+        Some(ErrorDescription::group_of(errors.get(&span)?))
     }
 
     /// Calls `emit` with every value of `field`. A missing field has no value, and a field of
@@ -177,6 +193,11 @@ impl<'a> RowReader<'a> {
             }
             Intrinsic::Kind => emit(FieldValue::Kind(Kind::from_otlp(columns.kind[row]))),
             Intrinsic::ChildCount => emit(FieldValue::Int(self.parent_lookup.child_count(at.span))),
+            Intrinsic::ErrorGroup => {
+                if let Some(group) = self.error_group(at.span) {
+                    emit(FieldValue::Str(group));
+                }
+            }
             Intrinsic::NestedSetLeft => {
                 emit(FieldValue::Int(self.parent_lookup.nested_set(at.span).left))
             }

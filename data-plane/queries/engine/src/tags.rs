@@ -393,6 +393,7 @@ impl ColumnEvaluator<'_> {
             | Intrinsic::TraceDuration
             | Intrinsic::EventTimeSinceStart
             | Intrinsic::ChildCount
+            | Intrinsic::ErrorGroup
             | Intrinsic::SpanId
             | Intrinsic::ParentId
             | Intrinsic::TraceId

@@ -241,7 +241,7 @@ fn subject_of(field: &Field) -> ValueSubject<'_> {
     match &field.kind {
         FieldKind::Attribute(_, key) => ValueSubject::Attribute(key),
         FieldKind::Intrinsic(intrinsic) => match intrinsic {
-            Intrinsic::AnyAttribute => ValueSubject::AnyAttribute,
+            Intrinsic::AnyAttribute | Intrinsic::ErrorGroup => ValueSubject::AnyAttribute,
             Intrinsic::Name | Intrinsic::TraceRootName => SPAN_NAME,
             Intrinsic::StatusMessage => STATUS_MESSAGE,
             Intrinsic::TraceRootService => SERVICE_NAME,

@@ -534,6 +534,7 @@ fn field_reads_only_own_span(field: &Field) -> bool {
             FieldKind::Intrinsic(intrinsic) => !matches!(
                 intrinsic,
                 Intrinsic::ChildCount
+                    | Intrinsic::ErrorGroup
                     | Intrinsic::NestedSetLeft
                     | Intrinsic::NestedSetRight
                     | Intrinsic::NestedSetParent

@@ -154,6 +154,7 @@ fn unsupported_field_error(field: &Field) -> Option<SpanFilterError> {
         FieldKind::Attribute(..) => None,
         FieldKind::Intrinsic(intrinsic) => match intrinsic {
             Intrinsic::ChildCount
+            | Intrinsic::ErrorGroup
             | Intrinsic::NestedSetLeft
             | Intrinsic::NestedSetRight
             | Intrinsic::NestedSetParent

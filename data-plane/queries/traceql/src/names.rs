@@ -103,6 +103,7 @@ pub(crate) const INTRINSIC_SCOPES: [(&str, ScopedIntrinsics); 5] = [
             ("id", Intrinsic::SpanId),
             ("parentID", Intrinsic::ParentId),
             ("childCount", Intrinsic::ChildCount),
+            ("errorGroup", Intrinsic::ErrorGroup),
         ],
     ),
     (

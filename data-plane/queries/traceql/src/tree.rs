@@ -144,6 +144,8 @@ named! {
         StatusMessage => "statusMessage",
         Kind => "kind",
         ChildCount => "span:childCount",
+        /// The error group of a span in which a failure began. Other spans have no value.
+        ErrorGroup => "span:errorGroup",
         SpanId => "span:id",
         ParentId => "span:parentID",
         NestedSetLeft => "nestedSetLeft",

@@ -23,7 +23,7 @@ import { searchedByReport } from "../traces/searchedData";
 import { useEnvironments } from "../traces/useEnvironments";
 import { useReport } from "../traces/useReport";
 import { CountsSection } from "./Counts";
-import { failureConditions, operationConditions } from "./conditions";
+import { failureCondition, operationConditions } from "./conditions";
 import { ErrorExamples } from "./Examples";
 import { type ErrorGroupStats, type ErrorReport, findLinkedGroup } from "./report";
 
@@ -70,13 +70,10 @@ function GroupDetails({ group, report: { start, end, stepSeconds }, search }: De
   const { service: name, namespace, trend, frames, wrappers } = group;
   const zone = useTimeZone();
   const time = (moment: number) => `${formatMinuteInZone(moment, zone)} ${zoneName(zone)}`;
-  const spans = searchWithConditions(
-    search,
-    ...serviceConditions(name, namespace ?? ""),
-    ...operationConditions(group.operations),
-  );
-  const failure = failureConditions(group);
-  const failures = searchWithConditions(spans, ...failure);
+  const service = searchWithConditions(search, ...serviceConditions(name, namespace ?? ""));
+  const spans = searchWithConditions(service, ...operationConditions(group.operations));
+  const failure = failureCondition(group);
+  const failures = searchWithConditions(service, failure);
   const versions = useVersionMarks(name, namespace, search);
   const series = useMemo(() => {
     const times = trend.map((_, at) => Math.min(end, start + (at + 1) * stepSeconds));
@@ -102,7 +99,7 @@ function GroupDetails({ group, report: { start, end, stepSeconds }, search }: De
           <Link to="/traces" search={failures}>
             Failed traces
           </Link>
-          <Link to="/differences" search={{ ...spans, selection: `{ ${failure.join(" && ")} }` }}>
+          <Link to="/differences" search={{ ...spans, selection: `{ ${failure} }` }}>
             What is different?
           </Link>
         </nav>

@@ -1,7 +1,11 @@
 import { useQuery } from "@tanstack/react-query";
 import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { useSpans, useTrace } from "../../api/trace";
 import { pluralize } from "../../format/quantity";
 import { capitalize } from "../../format/text";
+import type { Trace } from "../../trace/columns";
+import { stackTraceOf } from "../../trace/describeFailure";
+import { fullTraceId } from "../../trace/traceId";
 import page from "../../ui/Page.module.css";
 import { QueryError } from "../../ui/QueryError";
 import { Section } from "../../ui/Section";
@@ -16,12 +20,11 @@ import { CountsSection } from "./Counts";
 
 const MAX_TRACES = 100;
 const MAX_EXAMPLES = 3;
-const STACK_TRACE = "exception.stacktrace";
 
 /** Shows the newest traces of the search `failures`, their newest stack trace, and the endpoints at which they begin. */
 export function ErrorExamples({ failures }: { failures: TracesSearch }) {
   const { tenant } = failures;
-  const q = `${inEnvironment(failures.q ?? "{ }", failures)} | select(event.${STACK_TRACE})`;
+  const q = inEnvironment(failures.q ?? "{ }", failures);
   const range = rangeFromSearch(failures);
   const { data, failureReason } = useQuery({
     queryKey: ["search", "error examples", q, range, tenant],
@@ -35,17 +38,11 @@ export function ErrorExamples({ failures }: { failures: TracesSearch }) {
     counts.set(name, (counts.get(name) ?? 0) + 1);
   }
   const endpoints = [...counts].map(([name, count]) => ({ name, count })).sort((a, b) => b.count - a.count);
-  const attributes = traces.flatMap(({ spanSets }) => spanSets?.[0]?.spans?.[0]?.attributes ?? []);
-  const stackTrace = attributes.find(({ key, value }) => key === STACK_TRACE && value.stringValue)?.value.stringValue;
+  const [newest] = traces;
+  const spanId = newest?.spanSets?.[0]?.spans?.[0]?.spanID;
   return (
     <>
-      {stackTrace && (
-        <Section title="Newest stack trace">
-          <pre className={traceCss.stack} tabIndex={0}>
-            <code>{stackTrace}</code>
-          </pre>
-        </Section>
-      )}
+      {newest && spanId && <NewestStackTrace traceId={fullTraceId(newest.traceID)} spanId={spanId} tenant={tenant} />}
       <Section title="Example traces">
         <QueryError error={failureReason} />
         {traces.length > 0 ? (
@@ -75,5 +72,26 @@ export function ErrorExamples({ failures }: { failures: TracesSearch }) {
         </CountsSection>
       )}
     </>
+  );
+}
+
+type SpanProps = { spanId: string; tenant: string | undefined };
+
+/** Loads the span itself, because a search returns only the first of its exceptions. */
+function NewestStackTrace({ traceId, ...span }: SpanProps & { traceId: string }) {
+  const trace = useTrace(traceId, span.tenant).data?.trace;
+  return trace?.length ? <StackTrace trace={trace} {...span} /> : null;
+}
+
+function StackTrace({ trace, spanId, tenant }: SpanProps & { trace: Trace }) {
+  const span = useSpans(trace, `{ span:id = "${spanId}" }`, tenant).data?.[0]?.span;
+  const stackTrace = span && stackTraceOf(span);
+  if (!stackTrace) return null;
+  return (
+    <Section title="Newest stack trace">
+      <pre className={traceCss.stack} tabIndex={0}>
+        <code>{stackTrace}</code>
+      </pre>
+    </Section>
   );
 }

@@ -98,6 +98,16 @@ fn attributes_in_selection_filter(selection: &Filter) -> Vec<String> {
                 ];
                 names.extend(scopes.map(|scope| Field::attribute(scope, key.as_str()).to_string()));
             }
+            FieldKind::Intrinsic(Intrinsic::ErrorGroup) => {
+                let sources = [
+                    Field::intrinsic(Intrinsic::Status),
+                    Field::intrinsic(Intrinsic::StatusMessage),
+                    Field::attribute(Scope::Span, semconv::ERROR_TYPE),
+                    Field::attribute(Scope::Event, semconv::EXCEPTION_TYPE),
+                    Field::attribute(Scope::Event, semconv::EXCEPTION_MESSAGE),
+                ];
+                names.extend(sources.iter().map(Field::to_string));
+            }
             _ => names.push(field.to_string()),
         });
     }

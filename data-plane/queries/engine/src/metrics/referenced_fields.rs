@@ -57,9 +57,9 @@ fn visit_scalar<'a>(scalar: &'a ScalarExpr, visit: &mut impl FnMut(&'a Field)) {
     }
 }
 
-/// Whether `field` can be an exemplar label. Child counts and nested-set numbers cannot, because
-/// they mean little on their own and need a walk through the trace. The trace ID is always a label
-/// already, and `anyAttribute` has no single value.
+/// Whether `field` can be an exemplar label. Child counts, error groups and nested-set numbers
+/// cannot, because they need a walk through the trace. The trace ID is always a label already, and
+/// `anyAttribute` has no single value.
 pub(super) fn is_exemplar_label(field: &Field) -> bool {
     !matches!(
         field.kind,
@@ -69,6 +69,7 @@ pub(super) fn is_exemplar_label(field: &Field) -> bool {
                 | Intrinsic::NestedSetRight
                 | Intrinsic::NestedSetParent
                 | Intrinsic::ChildCount
+                | Intrinsic::ErrorGroup
                 | Intrinsic::AnyAttribute
         )
     )

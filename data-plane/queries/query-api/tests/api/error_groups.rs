@@ -9,6 +9,7 @@ use takt_model::TenantId;
 use takt_query::Settings;
 
 use crate::fixture::{Fixture, Span, encode, span};
+use crate::queries::escaped;
 use crate::services::roll_up;
 
 const START: u64 = 6000;
@@ -156,6 +157,50 @@ async fn one_cause_in_several_wrappers_is_one_group() {
         errors["groups"][0]["wrappers"],
         json!(["Aborted", "Failed"])
     );
+}
+
+#[tokio::test]
+async fn a_search_for_a_group_finds_the_spans_that_the_group_counts() {
+    let thrown_in = |second: u64, functions: [&str; 3]| {
+        let frames = functions.map(|it| format!("\n\tat shop.Cart.{it}(Cart.java:1)"));
+        let stack_trace = format!("Full{}", frames.concat());
+        throwing(request(second), "Full", "disk").saying("exception.stacktrace", &*stack_trace)
+    };
+    let callee = span(&format!("{:x}", ONSET + 5), 2).of("stock").under(1);
+    let spans = [
+        thrown_in(ONSET, ["save", "add", "post"]),
+        thrown_in(ONSET + 1, ["write", "save", "add"]),
+        throwing(throwing(request(ONSET + 2), "Full", "disk"), "Closed", ""),
+        throwing(request(ONSET + 3), "Closed", "by the peer"),
+        request(ONSET + 4).failed(""),
+        request(ONSET + 5).failed(""),
+        callee.at(ONSET + 5, 10).failed("empty"),
+    ];
+    let groups = [
+        "Full\ndisk\nshop.Cart.save\tshop.Cart.add",
+        "Full\ndisk\nshop.Cart.write\tshop.Cart.save",
+        "Closed\n",
+        "Closed\nby the peer",
+        "\n",
+        "\nempty",
+    ];
+
+    let fixture = Fixture::open(Settings::default());
+    fixture.send_request(encode(&spans)).await;
+    for is_stored in [false, true] {
+        if is_stored {
+            fixture.store_live(TenantId::SINGLE).await;
+        }
+        for (second, group) in (ONSET..).zip(groups) {
+            let query = escaped(&format!("{{ span:errorGroup = {group:?} }}"));
+            let path = format!("/api/search?start={START}&end={END}&q={query}");
+            let found = fixture.get(&path).await.json();
+            assert_eq!(found["traces"].as_array().unwrap().len(), 1, "{found}");
+            assert_eq!(found["traces"][0]["traceID"], format!("{second:x}"));
+            assert_eq!(found["traces"][0]["spanSets"][0]["matched"], 1);
+        }
+    }
+    fixture.close().await;
 }
 
 #[tokio::test]

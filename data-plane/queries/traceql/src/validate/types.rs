@@ -224,6 +224,7 @@ pub(crate) fn type_of_field(field: &Field) -> ExprType {
         | Intrinsic::NestedSetParent => ExprType::Int,
         Intrinsic::Name
         | Intrinsic::StatusMessage
+        | Intrinsic::ErrorGroup
         | Intrinsic::SpanId
         | Intrinsic::ParentId
         | Intrinsic::TraceId

@@ -34,8 +34,8 @@ fn every_metrics_function_reads_what_it_needs_of_every_intrinsic() {
             .map(|one| [(one, false), (one, true)])
             .concat()
         {
-            // `anyAttribute` is valid only in span filters.
-            if intrinsic == Intrinsic::AnyAttribute {
+            // `anyAttribute` is valid only in span filters, and the reference has no service model.
+            if matches!(intrinsic, Intrinsic::AnyAttribute | Intrinsic::ErrorGroup) {
                 continue;
             }
             let field = Field {
