@@ -31,6 +31,13 @@ test("links keep the query and the tenant, and examples add the selection and it
   });
 });
 
+test("the links of a root span's attribute keep the page's filter", () => {
+  const search = { q: "{ .a = 1 }", selection: "{ status = error }" };
+  const root = "{ nestedSetParent < 0 && span.c = 2 } && { }";
+  expect(searchWithCondition(search, "true", root).q).toBe(`(${root}) | { .a = 1 }`);
+  expect(selectionSearchWithCondition(search, "true", root).q).toBe(`(${root}) | { .a = 1 && status = error }`);
+});
+
 test("a narrower comparison is offered if the top difference is the name or kind of nearly all selected spans", () => {
   const property = (attribute: string) => ({ attribute, match: "value" as const, condition: attribute });
   const fraction = (fraction: number) => ({ fraction, low: fraction, high: fraction });

@@ -2,7 +2,7 @@
 
 import { queryApi } from "../../api/queryApi";
 import { addConditions, filterConditions, withConditions } from "../../traceql/filter";
-import { parseQuery, printQuery, spanFilterOnly } from "../../traceql/query";
+import { parseQuery, printQuery, type Query, spanFilterOnly } from "../../traceql/query";
 import { inEnvironment } from "../traces/environment";
 import { durationLiteral } from "../traces/explore/series";
 import { rangeBounds, rangeFromSearch, readTracesSearch, type TracesSearch } from "../traces/range";
@@ -64,10 +64,14 @@ export function dominantOperation([top]: readonly AttributeDifference[]): Attrib
   return values.find(({ attribute }) => attribute === "name") ?? values.find(({ attribute }) => attribute === "kind");
 }
 
-/** Returns the search for all compared spans that meet `condition`, or else `query`. */
+/** Narrows `spans` down to those that meet `condition`, or else to those in the traces that `query` finds. */
+const narrowSpans = (spans: Query, condition: string, query: string | undefined) =>
+  printQuery(query ? { ...spans, stages: [`(${query})`, ...spans.stages] } : addConditions(spans, condition));
+
+/** Returns the search for all compared spans that meet `condition`, or else for those that `query` finds. */
 export const searchWithCondition = (search: DifferencesSearch, condition: string, query?: string): TracesSearch => ({
   ...readTracesSearch(search),
-  q: query ?? printQuery(addConditions(baseSpanQuery(search), condition)),
+  q: narrowSpans(baseSpanQuery(search), condition, query),
 });
 
 /** Returns the search for the selected spans that meet `condition`, or else for those that `query` finds. */
@@ -77,10 +81,9 @@ export function selectionSearchWithCondition(
   query?: string,
 ): TracesSearch {
   const { selection = "{ }", selectionFrom: from, selectionTo: to } = search;
+  const selected = addConditions(baseSpanQuery(search), ...filterConditions(parseQuery(selection)));
   return {
     ...readTracesSearch(from === undefined ? search : { ...search, from, to }),
-    q: query
-      ? `(${query}) | ${selection}`
-      : printQuery(addConditions(baseSpanQuery(search), ...filterConditions(parseQuery(selection)), condition)),
+    q: narrowSpans(selected, condition, query),
   };
 }
