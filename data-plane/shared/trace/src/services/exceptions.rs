@@ -8,14 +8,15 @@ use crate::SpanColumns;
 
 const MAX_TYPE_BYTES: usize = 128;
 /// Parts of the types and messages with which libraries report a cancellation, in lower case.
-const CANCELLATIONS: [&str; 7] = [
+const CANCELLATIONS: [&str; 8] = [
     "canceled",
     "cancelled",
     "cancellation",
     "aborterror",
     "operation was aborted",
     "aborted a request",
-    "is aborted",
+    "signal is aborted",
+    "fetch is aborted",
 ];
 /// The event with which browsers report that a page has aborted an `XMLHttpRequest`.
 const ABORT_EVENT: &str = "abort";

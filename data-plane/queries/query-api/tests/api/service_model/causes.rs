@@ -163,6 +163,7 @@ async fn a_call_that_its_caller_cancels_does_not_make_the_callee_unreachable() {
         ("This operation was aborted", cancelled),
         ("request canceled (Client.Timeout exceeded)", unanswered),
         ("Connection aborted", unanswered),
+        ("current transaction is aborted", unanswered),
     ] {
         let spans = five(|n| {
             [
