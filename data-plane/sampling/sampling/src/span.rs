@@ -76,7 +76,7 @@ impl TruncatedField {
             Expr::Binary { left, right, .. } => self.matters_to(left) || self.matters_to(right),
             Expr::Field(field) | Expr::In { field, .. } => match &field.kind {
                 FieldKind::Attribute(_, key) => self.is_attribute(key),
-                FieldKind::Intrinsic(Intrinsic::AnyAttribute | Intrinsic::ErrorGroup) => true,
+                FieldKind::Intrinsic(Intrinsic::AnyAttribute) => true,
                 FieldKind::Intrinsic(
                     Intrinsic::Name
                     | Intrinsic::StatusMessage

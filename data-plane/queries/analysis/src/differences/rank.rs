@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use takt_engine::metrics::{ComparisonCounts, ROOT_ATTRIBUTE_PREFIX, SortableValueKey};
-use takt_traceql::{Field, FieldKind, Filter, Scope};
+use takt_model::semconv;
+use takt_traceql::{Field, FieldKind, Filter, Intrinsic, Scope};
 
 use super::condition::SpanProperty;
 use super::estimate::{FractionEstimate, SubsampleOrigin, WeightedCounts, Z_95};

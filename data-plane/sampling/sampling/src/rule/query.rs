@@ -68,8 +68,8 @@ pub(crate) fn compile_span_filter(text: &str) -> Result<SpanPredicate, String> {
 
 fn filter_to_span_predicate(filter: Filter) -> Result<SpanPredicate, String> {
     use Intrinsic::{
-        ChildCount, NestedSetLeft, NestedSetParent, NestedSetRight, TraceDuration, TraceRootName,
-        TraceRootService,
+        ChildCount, ErrorGroup, NestedSetLeft, NestedSetParent, NestedSetRight, TraceDuration,
+        TraceRootName, TraceRootService,
     };
     let mut of_others = None;
     if let Some(expr) = &filter.expr {
@@ -78,6 +78,7 @@ fn filter_to_span_predicate(filter: Filter) -> Result<SpanPredicate, String> {
                 field.kind,
                 FieldKind::Intrinsic(
                     ChildCount
+                        | ErrorGroup
                         | NestedSetLeft
                         | NestedSetRight
                         | NestedSetParent
