@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use takt_engine::metrics::{ComparisonCounts, ROOT_ATTRIBUTE_PREFIX, SortableValueKey};
-use takt_traceql::{Field, FieldKind, Filter, Scope};
+use takt_model::semconv;
+use takt_traceql::{Field, FieldKind, Filter, Intrinsic, Scope};
 
 use super::condition::SpanProperty;
 use super::estimate::{FractionEstimate, SubsampleOrigin, WeightedCounts, Z_95};
@@ -97,6 +98,16 @@ fn attributes_in_selection_filter(selection: &Filter) -> Vec<String> {
                     Scope::Instrumentation,
                 ];
                 names.extend(scopes.map(|scope| Field::attribute(scope, key.as_str()).to_string()));
+            }
+            FieldKind::Intrinsic(Intrinsic::ErrorGroup) => {
+                let sources = [
+                    Field::intrinsic(Intrinsic::Status),
+                    Field::intrinsic(Intrinsic::StatusMessage),
+                    Field::attribute(Scope::Span, semconv::ERROR_TYPE),
+                    Field::attribute(Scope::Event, semconv::EXCEPTION_TYPE),
+                    Field::attribute(Scope::Event, semconv::EXCEPTION_MESSAGE),
+                ];
+                names.extend(sources.iter().map(Field::to_string));
             }
             _ => names.push(field.to_string()),
         });
