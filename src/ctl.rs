@@ -11,6 +11,7 @@ mod billing_update;
 mod call;
 mod change_report;
 mod connection;
+mod csv_cell;
 mod explain;
 mod flags;
 mod focus;
@@ -25,7 +26,6 @@ mod rule_definitions;
 mod rules;
 mod schema;
 mod show;
-mod table;
 mod text;
 mod traffic;
 mod undo;
@@ -43,8 +43,8 @@ use tonic_types::StatusExt as _;
 
 pub(crate) use call::AdminClient;
 pub(crate) use connection::{ConnectionArgs, StatusPageClient, ensure_no_credentials};
+pub(crate) use csv_cell::escape_csv_cell;
 pub(crate) use policies::{policy_set_as_yaml, read_policy_set};
-pub(crate) use table::escape_csv_cell;
 
 use schema::{AdminSchema, MethodCommand, ServiceCommand};
 use show::CtlOutputFormat;

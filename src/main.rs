@@ -160,7 +160,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Top(args) => build_runtime()?.block_on(top::run(args))?,
         Command::Ready(connection) => {
             let (runtime, pages) = (build_runtime()?, connection.status_client()?);
-            let text = runtime.block_on(pages.get_text(connection.endpoint(), "/ready"))?;
+            let path = takt_endpoints::table::READY.path;
+            let text = runtime.block_on(pages.get_text(connection.endpoint(), path))?;
             let text = terminal::escape_for_terminal(&text, terminal::LAYOUT_CHARACTERS);
             print!("{text}");
         }

@@ -25,13 +25,14 @@ use std::path::PathBuf;
 use anyhow::{anyhow, bail};
 use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
 use serde_json::Value;
+use takt_endpoints::{Endpoint, parameters, table as endpoints};
 use takt_model::TraceId;
 use takt_traceql::{MetricsExpr, QueryBody};
 
-use self::client::QueryClient;
+use self::client::{ApiRequest, QueryClient};
+use self::json::{decode, decode_tempo};
 use self::screen::TerminalScreen;
 use self::services::ServiceReportSection;
-use crate::input::encoding::read_file_or_stdin;
 use crate::terminal;
 
 /// Options of a query.
@@ -148,13 +149,6 @@ enum Command {
     },
 }
 
-/// A prepared request to the query API.
-struct ApiRequest {
-    path: Vec<String>,
-    params: Vec<(&'static str, String)>,
-    kind: ResponseKind,
-}
-
 /// The kind of response to expect, which determines how it is rendered.
 enum ResponseKind {
     Search,
@@ -176,17 +170,17 @@ enum ResponseKind {
 ///
 /// # Errors
 /// Fails if the query is not valid TraceQL, if the server is unreachable or rejects the request, or if the response is
-/// not Tempo's JSON.
+/// not what the endpoint defines.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
-    let request = build_request(&args)?;
+    let (request, kind) = build_request(&args)?;
     let client = QueryClient::new(&args.server)?;
-    let mut response = match request.kind {
+    let mut response = match kind {
         // A pattern can contain personal data, and proxies log URLs.
-        ResponseKind::RulePreview => client.post_form(&request.path, &request.params).await?,
-        _ => client.get(&request.path, &request.params).await?,
+        ResponseKind::RulePreview => client.post_form(&request).await?,
+        _ => client.get(&request).await?,
     };
     if let Some(limit) = args.limit {
-        let remark = apply_limit(&request.kind, &mut response.body, limit as usize);
+        let remark = apply_limit(&kind, &mut response.body, limit as usize);
         response.remarks.extend(remark);
     }
     // Print warnings first, because missing data may explain an empty result.
@@ -201,7 +195,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         QueryOutputFormat::Text => {
             // The rendered text has colours, so the response is escaped instead.
             let body = json::without_control_characters(response.body);
-            let text = render(&request.kind, &body, &TerminalScreen::for_stdout())?;
+            let text = render(&kind, &body, &TerminalScreen::for_stdout())?;
             writeln!(std::io::stdout().lock(), "{}", text.trim_end())?;
         }
     }
@@ -209,7 +203,8 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 }
 
 /// Applies `--limit` to a response whose route has no `limit` parameter. Returns a line for the user if results were
-/// removed, or if the response has no list to shorten. A limit of 0 removes nothing.
+/// removed, or if the response has no list to shorten. A limit of 0 removes nothing. It edits the JSON, so
+/// that `--output json` keeps the fields that this version does not know.
 fn apply_limit(kind: &ResponseKind, body: &mut Value, limit: usize) -> Option<String> {
     let (field, noun) = match kind {
         ResponseKind::Search
@@ -243,91 +238,73 @@ fn apply_limit(kind: &ResponseKind, body: &mut Value, limit: usize) -> Option<St
     ))
 }
 
-fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
-    let mut own_params = Vec::new();
-    let (path, kind) = match (&args.query, &args.command) {
-        (Some(id), None) if is_trace_id(id) => trace_route(id),
+fn build_request(args: &Args) -> anyhow::Result<(ApiRequest, ResponseKind)> {
+    let (request, kind) = match (&args.query, &args.command) {
+        (Some(id), None) if is_trace_id(id) => trace_lookup(id),
         (Some(query), None) => {
             if let Some(name) = misspelt_subcommand(query) {
                 bail!("`{query}` is not a query; did you mean `takt query {name}`?");
             }
-            own_params.push(("q", Some(query.clone())));
-            query_route(query, args.instant)?
+            traceql_request(query, args.instant)?
         }
-        (None, Some(command)) => match command {
-            Command::Trace { id } => trace_route(id),
-            Command::Analyze { id } => (
-                format!("{}/analysis", trace_path(id)),
-                ResponseKind::Analysis,
-            ),
-            Command::Slower(slower) => return Ok(slower.build_request(args)),
-            Command::Find { value } => {
-                own_params.push(("value", Some(value.clone())));
-                ("api/v2/find".to_owned(), ResponseKind::Find)
-            }
-            Command::Tags { scope } => {
-                own_params.push(("scope", scope.clone()));
-                ("api/v2/search/tags".to_owned(), ResponseKind::Tags)
-            }
-            Command::Values { .. } => ("api/v2/search/tag".to_owned(), ResponseKind::Values),
-            Command::Differences(differences) => {
-                own_params = differences.params();
-                ("api/differences".to_owned(), ResponseKind::Differences)
-            }
-            Command::Incidents(incidents) => {
-                own_params = incidents.params();
-                ("api/incidents".to_owned(), ResponseKind::Incidents)
-            }
-            Command::PreviewRules(preview) => {
-                own_params.push(("q", Some(preview.among.clone())));
-                let rules = preview.rules.as_deref().map(read_file_or_stdin);
-                own_params.push(("rules", rules.transpose()?));
-                (
-                    "api/attribute-rules/preview".to_owned(),
-                    ResponseKind::RulePreview,
-                )
-            }
-            Command::Services {
-                name,
-                calls,
-                namespace,
-                environment,
-            } => {
-                own_params.push(("service", name.clone()));
-                own_params.push(("namespace", namespace.clone()));
-                own_params.push(("environment", environment.clone()));
-                let view = ServiceReportSection::new(name.as_deref(), *calls);
-                ("api/services".to_owned(), ResponseKind::Services(view))
-            }
-        },
+        (None, Some(command)) => subcommand_request(command)?,
         (Some(query), Some(_)) => bail!(
             "unexpected argument `{query}` before the subcommand: give either a query or a subcommand"
         ),
         (None, None) => bail!("a query or a subcommand is required; see `--help`"),
     };
-    let mut path: Vec<String> = path.split('/').map(str::to_owned).collect();
-    // An attribute name is one path segment, even if it contains a slash.
-    if let Some(Command::Values { name }) = &args.command {
-        path.extend([name.clone(), "values".to_owned()]);
-    }
-    let params = common_params(args)
-        .into_iter()
-        .chain(own_params)
-        .filter_map(|(name, value)| Some((name, value?)))
-        .collect();
-    Ok(ApiRequest { path, params, kind })
+
+    let needs_range = matches!(kind, ResponseKind::Slower) && args.start.is_none();
+    let last_hour = needs_range.then_some("1h");
+    let request = request
+        .with_optional(parameters::SINCE, args.since.as_deref().or(last_hour))
+        .with_optional(parameters::START, args.start.as_ref())
+        .with_optional(parameters::END, args.end.as_ref())
+        .with_optional(parameters::LIMIT, args.limit)
+        .with_optional(parameters::SPSS, args.spans)
+        .with_optional(parameters::PAGE, args.page.as_ref())
+        .with_optional(parameters::STEP, args.step.as_ref());
+    Ok((request, kind))
 }
 
-fn common_params(args: &Args) -> [(&'static str, Option<String>); 7] {
-    [
-        ("since", args.since.clone()),
-        ("start", args.start.clone()),
-        ("end", args.end.clone()),
-        ("limit", args.limit.map(|limit| limit.to_string())),
-        ("spss", args.spans.map(|spans| spans.to_string())),
-        ("page", args.page.clone()),
-        ("step", args.step.clone()),
-    ]
+fn subcommand_request(command: &Command) -> anyhow::Result<(ApiRequest, ResponseKind)> {
+    Ok(match command {
+        Command::Trace { id } => trace_lookup(id),
+        Command::Analyze { id } => (
+            trace_request(&endpoints::TRACE_ANALYSIS, id),
+            ResponseKind::Analysis,
+        ),
+        Command::Slower(slower) => (slower.request(), ResponseKind::Slower),
+        Command::Find { value } => (
+            ApiRequest::new(&endpoints::FIND).with(parameters::VALUE, value),
+            ResponseKind::Find,
+        ),
+        Command::Tags { scope } => (
+            ApiRequest::new(&endpoints::TAG_NAMES_V2)
+                .with_optional(parameters::SCOPE, scope.as_ref()),
+            ResponseKind::Tags,
+        ),
+        Command::Values { name } => (
+            ApiRequest::new(&endpoints::TAG_VALUES_V2).with_path_value(name),
+            ResponseKind::Values,
+        ),
+        Command::Differences(differences) => (differences.request(), ResponseKind::Differences),
+        Command::Incidents(incidents) => (incidents.request(), ResponseKind::Incidents),
+        Command::PreviewRules(preview) => (preview.request()?, ResponseKind::RulePreview),
+        Command::Services {
+            name,
+            calls,
+            namespace,
+            environment,
+        } => {
+            let request = ApiRequest::new(&endpoints::SERVICES)
+                .with_optional(parameters::SERVICE, name.as_ref())
+                .with_optional(parameters::NAMESPACE, namespace.as_ref())
+                .with_optional(parameters::ENVIRONMENT, environment.as_ref());
+            let section = ServiceReportSection::new(name.as_deref(), *calls);
+            (request, ResponseKind::Services(section))
+        }
+    })
 }
 
 /// Returns the subcommand whose name differs from `word` by one letter.
@@ -346,27 +323,27 @@ fn is_trace_id(text: &str) -> bool {
     !is_word && TraceId::parse_pasted(text).is_some()
 }
 
-fn trace_route(id: &str) -> (String, ResponseKind) {
-    (trace_path(id), ResponseKind::Trace(id.trim().to_owned()))
+fn trace_lookup(id: &str) -> (ApiRequest, ResponseKind) {
+    let kind = ResponseKind::Trace(id.trim().to_owned());
+    (trace_request(&endpoints::TRACE_V2, id), kind)
 }
 
-/// Returns the path of a trace. An invalid ID is sent as it is, and the server explains its fault.
-fn trace_path(id: &str) -> String {
+/// Returns a request about one trace. An invalid ID is sent as it is, and the server explains its fault.
+fn trace_request(endpoint: &'static Endpoint, id: &str) -> ApiRequest {
     let hex = TraceId::parse_pasted(id).map(|id| id.to_unpadded_hex());
-    format!("api/v2/traces/{}", hex.as_deref().unwrap_or(id))
+    ApiRequest::new(endpoint).with_path_value(hex.as_deref().unwrap_or(id))
 }
 
-/// Returns the path that runs a TraceQL query, and the kind of its response.
-fn query_route(query: &str, is_instant: bool) -> anyhow::Result<(String, ResponseKind)> {
-    let (path, kind) = match (parse_query(query)?, is_instant) {
-        (QueryBody::Search(_), false) => ("api/search", ResponseKind::Search),
+fn traceql_request(query: &str, is_instant: bool) -> anyhow::Result<(ApiRequest, ResponseKind)> {
+    let (endpoint, kind) = match (parse_query(query)?, is_instant) {
+        (QueryBody::Search(_), false) => (&endpoints::SEARCH, ResponseKind::Search),
         (QueryBody::Search(_), true) => {
             bail!("`--instant` is for metrics queries; this is a search")
         }
-        (QueryBody::Metrics(of), false) => ("api/metrics/query_range", ResponseKind::Range(of)),
-        (QueryBody::Metrics(of), true) => ("api/metrics/query", ResponseKind::Instant(of)),
+        (QueryBody::Metrics(of), false) => (&endpoints::METRICS_RANGE, ResponseKind::Range(of)),
+        (QueryBody::Metrics(of), true) => (&endpoints::METRICS_INSTANT, ResponseKind::Instant(of)),
     };
-    Ok((path.to_owned(), kind))
+    Ok((ApiRequest::new(endpoint).with(parameters::Q, query), kind))
 }
 
 /// Parses the query locally, so that a syntax error is shown with its position before any request is sent.
@@ -379,26 +356,28 @@ fn parse_query(query: &str) -> anyhow::Result<QueryBody> {
 
 fn render(kind: &ResponseKind, body: &Value, screen: &TerminalScreen) -> anyhow::Result<String> {
     Ok(match kind {
-        ResponseKind::Search => search::render_traces(body, screen),
-        ResponseKind::Range(query) => metrics::render_range(body, query, screen),
-        ResponseKind::Instant(query) => metrics::render_instant(body, query, screen),
+        ResponseKind::Search => search::render_traces(&decode_tempo(body)?, screen),
+        ResponseKind::Range(query) => metrics::render_range(&decode_tempo(body)?, query, screen),
+        ResponseKind::Instant(query) => {
+            metrics::render_instant(&decode_tempo(body)?, query, screen)
+        }
         ResponseKind::Trace(id) => {
-            let spans = tree::parse_spans(body)?;
+            let spans = tree::sorted_spans(&decode_tempo(body)?);
             anyhow::ensure!(
                 !spans.is_empty(),
                 "no span of trace {id} was found; to search attributes for this value, run `takt query find {id}`"
             );
             tree::draw(&spans)
         }
-        ResponseKind::Analysis => latency::render_analysis(body, screen),
-        ResponseKind::Slower => latency::render_comparison(body, screen),
-        ResponseKind::Find => find::render_matches(body, screen),
-        ResponseKind::Tags => tags::render_names(body),
-        ResponseKind::Values => tags::render_values(body),
-        ResponseKind::Differences => differences::draw(body, screen),
-        ResponseKind::Incidents => incidents::render(body, screen),
-        ResponseKind::RulePreview => preview_rules::render(body, screen),
-        ResponseKind::Services(view) => services::render(body, view, screen),
+        ResponseKind::Analysis => latency::render_analysis(&decode(body)?, screen),
+        ResponseKind::Slower => latency::render_comparison(&decode(body)?, screen),
+        ResponseKind::Find => find::render_matches(&decode(body)?, screen),
+        ResponseKind::Tags => tags::render_names(&decode_tempo(body)?),
+        ResponseKind::Values => tags::render_values(&decode_tempo(body)?),
+        ResponseKind::Differences => differences::draw(&decode(body)?, screen),
+        ResponseKind::Incidents => incidents::render(&decode(body)?, screen),
+        ResponseKind::RulePreview => preview_rules::render(&decode(body)?, screen),
+        ResponseKind::Services(view) => services::render(&decode(body)?, view, screen),
     })
 }
 

@@ -11,10 +11,15 @@ use prost::Message as _;
 use serde_json::Value;
 use takt_control_wire::takt::admin::v1::{Policy, PolicySet};
 use takt_dialects::Translation;
+use takt_endpoints::parameters::{IDS, LIMIT, PAGE, Q, SINCE, SPANS};
+use takt_endpoints::{Endpoint, table};
+use takt_query_api::results::PerTrace;
+use takt_sampling_ops::{RestoreCounts, SamplingExplanation, SamplingOutcome};
+use takt_wire::tempopb::SearchResponse;
 
 use crate::input::encoding::read_file_or_stdin;
-use crate::query::client::QueryClient;
-use crate::query::json::{array_field, str_field, u64_field, without_control_characters};
+use crate::query::client::{ApiRequest, QueryClient};
+use crate::query::json::{decode, decode_tempo, without_control_characters};
 use crate::query::{QueryOutputFormat, ServerArgs};
 use crate::{ctl, terminal};
 use show::{format_anomalies, format_backtest, format_brief_decision, format_explanation};
@@ -108,27 +113,38 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         Command::Import { file } => import_policies(&file)?,
         Command::Export { file, to } => export_policies(&file, to)?,
         Command::Anomalies => {
-            let response = client.get(&["api", "sampling", "anomalies"], &[]).await?;
-            format_anomalies(&without_control_characters(response.body))
+            let response = client
+                .get(&ApiRequest::new(&table::SAMPLING_ANOMALIES))
+                .await?;
+            format_anomalies(&decode(&without_control_characters(response.body))?)
         }
         Command::Explain {
             traces,
             brief,
             output,
         } => {
-            let route = if brief { "decisions" } else { "explain" };
-            let decisions = fetch_decisions(&client, route, &read_trace_ids(traces)?).await?;
-            let format_text = match brief {
-                true => format_brief_decision,
-                false => format_explanation,
+            let endpoint = match brief {
+                true => &table::SAMPLING_DECISIONS,
+                false => &table::EXPLAIN_TRACES,
             };
-            let show = |decision: Value| match output {
-                QueryOutputFormat::Json => {
-                    terminal::json_escape_controls(&decision.to_string(), "") + "\n"
-                }
-                QueryOutputFormat::Text => format_text(&without_control_characters(decision)),
+            let decisions = fetch_decisions(&client, endpoint, &read_trace_ids(traces)?).await?;
+            let show = |decision: Value| -> Result<String> {
+                Ok(match (output, brief) {
+                    (QueryOutputFormat::Json, _) => {
+                        terminal::json_escape_controls(&decision.to_string(), "") + "\n"
+                    }
+                    (QueryOutputFormat::Text, true) => {
+                        format_brief_decision(&decode_brief_decision(decision)?)
+                    }
+                    (QueryOutputFormat::Text, false) => {
+                        format_explanation(&decode(&without_control_characters(decision))?)
+                    }
+                })
             };
-            decisions.into_iter().map(show).collect()
+            decisions
+                .into_iter()
+                .map(show)
+                .collect::<Result<String>>()?
         }
         Command::Restore {
             traces,
@@ -150,12 +166,12 @@ pub(crate) async fn run(args: Args) -> Result<()> {
             traces.into_iter().map(|id| id + "\n").collect()
         }
         Command::Simulate { file, since, spans } => {
-            let path = ["api", "sampling", "simulate"];
+            let request = ApiRequest::new(&table::BACKTEST)
+                .with(SINCE, since)
+                .with_optional(SPANS, spans);
             let set = ctl::read_policy_set(&file)?;
-            let mut request = vec![("since", since)];
-            request.extend(spans.map(|spans| ("spans", spans.to_string())));
-            let response = client.post(&path, &request, set).await?;
-            format_backtest(&without_control_characters(response.body))
+            let response = client.post(&request, set).await?;
+            format_backtest(&decode(&without_control_characters(response.body))?)
         }
     };
     terminal::print_document(&text)?;
@@ -171,35 +187,45 @@ fn read_trace_ids(traces: Vec<String>) -> Result<Vec<String>> {
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
-/// Fetches the sampling decision for each trace from `route` under `/api/sampling`.
+/// Fetches the sampling decision for each trace, as the server sent it.
 async fn fetch_decisions(
     client: &QueryClient,
-    route: &str,
+    endpoint: &'static Endpoint,
     traces: &[String],
 ) -> Result<Vec<Value>> {
-    let (path, mut all) = (["api", "sampling", route], Vec::new());
+    let mut all = Vec::new();
     for ids in traces.chunks(IDS_PER_REQUEST) {
-        let response = client.get(&path, &[("ids", ids.join(","))]).await?;
-        all.extend_from_slice(array_field(&response.body, "traces"));
+        let request = ApiRequest::new(endpoint).with(IDS, ids.join(","));
+        let response: PerTrace<Value> = decode(&client.get(&request).await?.body)?;
+        all.extend(response.traces);
     }
     Ok(all)
 }
 
+/// Decodes a result of [`table::SAMPLING_DECISIONS`], which is an explanation without details.
+fn decode_brief_decision(decision: Value) -> Result<SamplingExplanation> {
+    Ok(SamplingExplanation {
+        decided: decode(&without_control_characters(decision))?,
+        ..SamplingExplanation::default()
+    })
+}
+
 /// Restores dropped traces and prints a summary. Fails if any of the traces is still not kept afterwards.
 async fn restore(client: &QueryClient, traces: &[String]) -> Result<()> {
-    let path = ["api", "sampling", "restore"];
     let (mut restored, mut spans, mut missing) = (0, 0, Vec::new());
     for ids in traces.chunks(IDS_PER_REQUEST) {
-        let params = [("ids", ids.join(","))];
-        let response = client.post(&path, &params, Vec::new()).await?.body;
-        restored += u64_field(&response, "traces");
-        spans += u64_field(&response, "spans");
-        if u64_field(&response, "traces") < ids.len() as u64 {
-            let decisions = fetch_decisions(client, "decisions", ids).await?;
-            let decisions = decisions.into_iter().map(without_control_characters);
-            missing.extend(decisions.filter(|decision| str_field(decision, "outcome") != "kept"));
+        let request = ApiRequest::new(&table::RESTORE_TRACES).with(IDS, ids.join(","));
+        let counts: RestoreCounts = decode(&client.post(&request, Vec::new()).await?.body)?;
+        restored += counts.traces;
+        spans += counts.spans;
+        if counts.traces < ids.len() {
+            for decision in fetch_decisions(client, &table::SAMPLING_DECISIONS, ids).await? {
+                missing.push(decode_brief_decision(decision)?);
+            }
         }
     }
+    missing.retain(|it| it.decided.outcome != SamplingOutcome::Kept);
+
     let mut out = terminal::stdout();
     match (restored, traces.len()) {
         (0, 0) => writeln!(out, "nothing to restore: no dropped traces found")?,
@@ -278,23 +304,16 @@ async fn search_dropped_traces(
         name: "dropped".to_owned(),
         value: takt_traceql::Static::Bool(true),
     });
-    let (mut found, mut page) = (Vec::new(), None);
+    let (mut found, mut page) = (Vec::new(), None::<String>);
     loop {
-        let params = [
-            ("q", request.to_string()),
-            ("since", since.clone()),
-            ("limit", IDS_PER_REQUEST.to_string()),
-        ];
-        let params: Vec<_> = params
-            .into_iter()
-            .chain(page.map(|page| ("page", page)))
-            .collect();
-        let response = client.get(&["api", "search"], &params).await?;
-        found.extend(
-            array_field(&without_control_characters(response.body), "traces")
-                .iter()
-                .map(|trace| str_field(trace, "traceID").to_owned()),
-        );
+        let search = ApiRequest::new(&table::SEARCH)
+            .with(Q, &request)
+            .with(SINCE, &since)
+            .with(LIMIT, IDS_PER_REQUEST)
+            .with_optional(PAGE, page);
+        let response = client.get(&search).await?;
+        let result: SearchResponse = decode_tempo(&without_control_characters(response.body))?;
+        found.extend(result.traces.into_iter().map(|trace| trace.trace_id));
         page = response.next_page;
         if page.is_none() {
             for remark in response.remarks {

@@ -10,7 +10,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use console::Term;
 use futures::future::join_all;
-use takt_query::SlowQuery;
+use takt_endpoints::responses::SlowQuery;
+use takt_endpoints::table::{METRICS, SLOWEST_QUERIES};
 use tokio::time::Instant;
 
 use self::exposition::MetricSamples;
@@ -112,9 +113,9 @@ fn refresh_schedule(requested: Option<Duration>, once: bool) -> (Duration, u32) 
 }
 
 async fn fetch_snapshot(pages: &StatusPageClient, process: &str) -> Result<ProcessSnapshot> {
-    let samples = MetricSamples::parse(&pages.get_text(process, "/metrics").await?);
+    let samples = MetricSamples::parse(&pages.get_text(process, METRICS.path).await?);
     let at = Instant::now();
-    let slowest = serde_json::from_str(&pages.get_text(process, "/status/queries").await?);
+    let slowest = serde_json::from_str(&pages.get_text(process, SLOWEST_QUERIES.path).await?);
     Ok(ProcessSnapshot {
         at,
         samples,

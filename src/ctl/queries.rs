@@ -3,8 +3,8 @@
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 use takt_control_wire::takt::admin::v1::{QueryOutcome, QueryRecord};
 
-use super::table::format_table;
 use super::text::format_time;
+use crate::query::table::format_table;
 use crate::query::units::{format_bytes, format_duration};
 
 pub(super) const QUERY_RECORD: &str = "takt.admin.v1.QueryRecord";

@@ -15,8 +15,8 @@ use takt_domain::ledger::Currency;
 use uuid::Uuid;
 
 use super::schema::OUTCOME;
-use super::table::{ColumnWidths, format_table};
 use super::{attention, money, queries, text, traffic, usage};
+use crate::query::table::{TableColumns, format_table};
 use crate::terminal::{
     LAYOUT_CHARACTERS, escape_for_terminal, is_terminal_control, json_escape_controls,
 };
@@ -304,7 +304,7 @@ fn is_shown_as_table(field: &FieldDescriptor) -> bool {
 /// Formats a stream of responses as table rows, one at a time, without knowing the later rows.
 #[derive(Debug, Default)]
 pub(super) struct StreamFormatter {
-    columns: ColumnWidths,
+    columns: TableColumns,
     has_headings: bool,
 }
 

@@ -13,6 +13,7 @@ use takt_control_wire::takt::admin::v1::{
     Cluster, GetAttentionRequest, GetClusterRequest, GetOidcIssuerRequest, ListNodesRequest, Need,
     Node, NodeState,
 };
+use takt_endpoints::table::READY;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
@@ -27,7 +28,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Fails if the connection's token file or TLS files are unusable.
 pub(super) async fn check_server(connection: &ConnectionArgs) -> Result<Vec<CheckResult>> {
     let (endpoint, asked) = (connection.endpoint(), Instant::now());
-    let mut response = match connection.status_client()?.get(endpoint, "/ready").await {
+    let mut response = match connection.status_client()?.get(endpoint, READY.path).await {
         Ok(response) => response,
         Err(error) => {
             let advice = "check the server's log; with TLS, use the host name from its certificate in `--endpoint`, and pass `--ca`";

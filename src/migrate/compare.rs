@@ -11,14 +11,16 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::ValueEnum;
-use serde_json::Value;
+use takt_endpoints::parameters::{END, LIMIT, Q, SPSS, START, STEP};
+use takt_endpoints::{Endpoint, table};
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::parse_duration;
 use takt_traceql::{Hint, MetricsFunction, QueryBody, Static};
+use takt_wire::tempopb::{QueryRangeResponse, SearchResponse, TraceByIdResponse};
 
 use crate::query::ServerArgs;
-use crate::query::client::QueryClient;
-use crate::query::json::array_field;
+use crate::query::client::{ApiRequest, ApiResponse, QueryClient};
+use crate::query::json::{TempoResponse, decode_tempo};
 use normalize::NormalizedItems;
 use report::{ComparisonReport, ResponseDiff};
 
@@ -108,6 +110,14 @@ enum ComparisonKind {
 struct ComparisonWindow {
     start: u64,
     end: u64,
+}
+
+impl ComparisonWindow {
+    fn request(self, endpoint: &'static Endpoint) -> ApiRequest {
+        ApiRequest::new(endpoint)
+            .with(START, self.start)
+            .with(END, self.end)
+    }
 }
 
 /// Clients for the two servers. Tempo comes first, as in every pair in this module.
@@ -248,14 +258,19 @@ impl<'a> ServerComparator<'a> {
             report.add(query, "traces", finding);
         }
         if !self.args.skip.contains(&ComparisonKind::Tags) {
+            let request = window.request(&table::TAG_NAMES_V2);
             let names = self
-                .fetch_tags("api/v2/search/tags", normalize::normalize_tag_names, window)
+                .fetch_tags(&request, normalize::normalize_tag_names, window)
                 .await;
             report.add("attribute names", "names", self.diff_responses(names));
             for tag in TAGS {
-                let path = format!("api/v2/search/tag/{tag}/values");
+                let request = window.request(&table::TAG_VALUES_V2).with_path_value(tag);
                 let values = self
-                    .fetch_tags(&path, |it| normalize::normalize_tag_values(tag, it), window)
+                    .fetch_tags(
+                        &request,
+                        |it| normalize::normalize_tag_values(tag, it),
+                        window,
+                    )
                     .await;
                 report.add(
                     &format!("values of {tag}"),
@@ -293,12 +308,15 @@ impl<'a> ServerComparator<'a> {
         query: &str,
         mut window: ComparisonWindow,
     ) -> Result<[NormalizedItems; 2]> {
-        let limit = self.args.limit.to_string();
-        let params = [("q", query), ("limit", &limit), ("spss", SPANS_PER_SPANSET)];
+        let limit = self.args.limit as usize;
         loop {
-            let responses = self.query_both("api/search", &params, Some(window)).await?;
-            let found = responses.each_ref().map(|it| array_field(it, "traces"));
-            let Some(full) = found.iter().find(|it| it.len() >= self.args.limit as usize) else {
+            let request = window
+                .request(&table::SEARCH)
+                .with(Q, query)
+                .with(SPSS, SPANS_PER_SPANSET);
+            let responses = self.search_both(request, limit).await?;
+            let found = responses.each_ref().map(|it| it.traces.as_slice());
+            let Some(full) = found.iter().find(|it| it.len() >= limit) else {
                 return Ok(normalize::normalize_searches(
                     found,
                     window.start,
@@ -325,10 +343,11 @@ impl<'a> ServerComparator<'a> {
         window: ComparisonWindow,
     ) -> Result<[NormalizedItems; 2]> {
         let query = with_tempo_defaults(query)?;
-        let params = [("q", query.as_str()), ("step", "60s")];
-        let responses = self
-            .query_both("api/metrics/query_range", &params, Some(window))
-            .await?;
+        let request = window
+            .request(&table::METRICS_RANGE)
+            .with(Q, query)
+            .with(STEP, "60s");
+        let responses: [QueryRangeResponse; 2] = self.query_both(&request, |_| false).await?;
         Ok(responses.each_ref().map(normalize::normalize_series))
     }
 
@@ -338,22 +357,22 @@ impl<'a> ServerComparator<'a> {
     ///
     /// The lists can differ although the spans are the same. A list covers whole blocks, so it can include tags from
     /// outside the time range. Tempo's lists also omit the attributes that Tempo stores in dedicated columns.
-    async fn fetch_tags(
+    async fn fetch_tags<T: TempoResponse>(
         &self,
-        path: &str,
-        read: impl Fn(&Value) -> NormalizedItems,
+        request: &ApiRequest,
+        read: impl Fn(&T) -> NormalizedItems,
         window: ComparisonWindow,
     ) -> Result<[NormalizedItems; 2]> {
-        let responses = self.query_both(path, &[], Some(window)).await?;
+        let responses: [T; 2] = self.query_both(request, |_| false).await?;
         let [mut tempo, mut takt] = responses.each_ref().map(read);
         let all = tempo.keys().chain(takt.keys());
         let lone = all.filter(|it| tempo.contains_key(*it) != takt.contains_key(*it));
         let lone: Vec<String> = lone.take(PROBES_MAX).cloned().collect();
         for condition in lone {
             let query = format!("{{ {condition} }}");
-            let params = [("q", query.as_str()), ("limit", "1")];
-            let responses = self.query_both("api/search", &params, Some(window)).await?;
-            let [in_tempo, in_takt] = responses.map(|it| !array_field(&it, "traces").is_empty());
+            let search = window.request(&table::SEARCH).with(Q, query);
+            let responses = self.search_both(search, 1).await?;
+            let [in_tempo, in_takt] = responses.map(|it| !it.traces.is_empty());
             if !in_tempo {
                 tempo.remove(&condition);
             }
@@ -367,9 +386,8 @@ impl<'a> ServerComparator<'a> {
     async fn fetch_traces(&self, ids: &[&String]) -> Result<[NormalizedItems; 2]> {
         let mut spans = [NormalizedItems::new(), NormalizedItems::new()];
         for id in ids {
-            let responses = self
-                .query_both(&format!("api/v2/traces/{id}"), &[], None)
-                .await?;
+            let request = ApiRequest::new(&table::TRACE_V2).with_path_value(id);
+            let responses: [TraceByIdResponse; 2] = self.query_both(&request, |_| false).await?;
             for (spans, response) in spans.iter_mut().zip(&responses) {
                 spans.extend(normalize::normalize_spans(id, response));
             }
@@ -381,43 +399,32 @@ impl<'a> ServerComparator<'a> {
         Ok(spans)
     }
 
-    /// Sends a request to both servers and returns both responses. Fails if either request fails or has a partial
-    /// result, except for a search that reached its limit.
-    async fn query_both(
-        &self,
-        path: &str,
-        params: &[(&str, &str)],
-        window: Option<ComparisonWindow>,
-    ) -> Result<[Value; 2]> {
-        let path: Vec<&str> = path.split('/').collect();
-        let times = window
-            .iter()
-            .flat_map(|it| [("start", it.start), ("end", it.end)]);
-        let times = times.map(|(name, seconds)| (name, seconds.to_string()));
-        let params = params.iter().map(|(name, it)| (*name, (*it).to_owned()));
-        let params: Vec<_> = params.chain(times).collect();
-        let [tempo, takt] = &self.clients;
-        let (tempo, takt) = tokio::join!(
-            fetch_complete_result(tempo, &path, &params),
-            fetch_complete_result(takt, &path, &params)
-        );
-        Ok([tempo.context("Tempo")?, takt.context("Takt")?])
+    async fn search_both(&self, request: ApiRequest, limit: usize) -> Result<[SearchResponse; 2]> {
+        let is_full = |response: &SearchResponse| response.traces.len() == limit;
+        self.query_both(&request.with(LIMIT, limit), is_full).await
     }
-}
 
-/// Sends a query and returns the response body. Fails if the server marks the result as partial, except for a search
-/// that has returned as many traces as its `limit`.
-async fn fetch_complete_result(
-    client: &QueryClient,
-    path: &[&str],
-    params: &[(&str, String)],
-) -> Result<Value> {
-    let response = client.get(path, params).await?;
-    let found = array_field(&response.body, "traces").len().to_string();
-    let is_full = params.contains(&("limit", found));
-    let mut remarks = response.remarks.iter();
-    match remarks.find(|it| it.starts_with("partial result")) {
-        Some(remark) if !is_full => bail!("{remark}"),
-        _ => Ok(response.body),
+    /// Sends a request to both servers and returns both responses. Fails if either request fails, or has a partial
+    /// result that has not reached the request's limit, as `is_full` tells.
+    async fn query_both<T: TempoResponse>(
+        &self,
+        request: &ApiRequest,
+        is_full: impl Fn(&T) -> bool,
+    ) -> Result<[T; 2]> {
+        let [tempo, takt] = &self.clients;
+        let (tempo, takt) = tokio::join!(tempo.get(request), takt.get(request));
+        let read = |mut response: ApiResponse| -> Result<T> {
+            normalize::rename_batches(&mut response.body);
+            let result: T = decode_tempo(&response.body)?;
+            let mut remarks = response.remarks.iter();
+            match remarks.find(|it| it.starts_with("partial result")) {
+                Some(remark) if !is_full(&result) => bail!("{remark}"),
+                _ => Ok(result),
+            }
+        };
+        Ok([
+            tempo.and_then(read).context("Tempo")?,
+            takt.and_then(read).context("Takt")?,
+        ])
     }
 }

@@ -1,14 +1,18 @@
 //! HTTP client for the query API. It returns the JSON of a response, with the server's warnings.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use reqwest::Url;
 use reqwest::header::{ACCEPT, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
+use takt_analysis::{ReportStatus, ResultWithPartialStatus};
+use takt_endpoints::{Endpoint, Parameter};
 use takt_model::SecretUrl;
 
 use super::ServerArgs;
+use super::json::decode;
 
 /// Timeout of a request. It is meant to be longer than a server's query timeout, so that the server ends a slow query.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -20,6 +24,56 @@ const MAX_URL_PARAM_BYTES: usize = 20_000;
 pub(crate) struct QueryClient {
     pub(crate) http: reqwest::Client,
     pub(crate) base: Url,
+}
+
+pub(crate) struct ApiRequest {
+    pub(super) endpoint: &'static Endpoint,
+    /// The text that replaces the placeholder in the endpoint's path.
+    pub(super) path_value: String,
+    pub(super) params: Vec<(&'static str, String)>,
+}
+
+impl ApiRequest {
+    pub(crate) fn new(endpoint: &'static Endpoint) -> Self {
+        Self {
+            endpoint,
+            path_value: String::new(),
+            params: Vec::new(),
+        }
+    }
+
+    pub(crate) fn with_path_value(mut self, value: &str) -> Self {
+        value.clone_into(&mut self.path_value);
+        self
+    }
+
+    pub(crate) fn with(self, parameter: Parameter, value: impl Display) -> Self {
+        self.with_optional(parameter, Some(value))
+    }
+
+    pub(crate) fn with_optional(
+        mut self,
+        parameter: Parameter,
+        value: Option<impl Display>,
+    ) -> Self {
+        self.params
+            .extend(value.map(|value| (parameter.name, value.to_string())));
+        self
+    }
+
+    /// Returns the URL without its parameters. The path value is one segment, even if it contains a slash.
+    fn url(&self, base: &Url) -> Url {
+        let segments = self.endpoint.path.split('/').skip(1);
+        let segments = segments.map(|segment| match segment.starts_with('{') {
+            true => self.path_value.as_str(),
+            false => segment,
+        });
+        let mut url = base.clone();
+        if let Ok(mut path) = url.path_segments_mut() {
+            path.pop_if_empty().extend(segments);
+        }
+        url
+    }
 }
 
 pub(crate) struct ApiResponse {
@@ -66,39 +120,30 @@ impl QueryClient {
         Ok(Self { http, base })
     }
 
-    /// Requests the path made of `segments`, which are escaped as needed. Uses POST if the parameters
-    /// are too long for a URL.
-    pub(crate) async fn get(
-        &self,
-        segments: &[impl AsRef<str>],
-        params: &[(&str, String)],
-    ) -> anyhow::Result<ApiResponse> {
-        if params.iter().map(|(_, value)| value.len()).sum::<usize>() > MAX_URL_PARAM_BYTES {
-            return self.post_form(segments, params).await;
+    /// Sends a GET request, or posts a form if the parameters are too long for a URL.
+    pub(crate) async fn get(&self, request: &ApiRequest) -> anyhow::Result<ApiResponse> {
+        let lengths = request.params.iter().map(|(_, value)| value.len());
+        if lengths.sum::<usize>() > MAX_URL_PARAM_BYTES {
+            return self.post_form(request).await;
         }
-        let request = self.http.get(build_url(&self.base, segments));
-        self.send(request.query(params)).await
+        let get = self.http.get(request.url(&self.base));
+        self.send(get.query(&request.params)).await
     }
 
-    /// Posts a body, if there is one, to the path made of `segments`.
+    /// Posts a body, which may be empty.
     pub(crate) async fn post(
         &self,
-        segments: &[impl AsRef<str>],
-        params: &[(&str, String)],
+        request: &ApiRequest,
         body: Vec<u8>,
     ) -> anyhow::Result<ApiResponse> {
-        let request = self.http.post(build_url(&self.base, segments));
-        self.send(request.query(params).body(body)).await
+        let post = self.http.post(request.url(&self.base));
+        self.send(post.query(&request.params).body(body)).await
     }
 
-    /// Posts the parameters as a form to the path made of `segments`.
-    pub(crate) async fn post_form(
-        &self,
-        segments: &[impl AsRef<str>],
-        params: &[(&str, String)],
-    ) -> anyhow::Result<ApiResponse> {
-        let request = self.http.post(build_url(&self.base, segments));
-        self.send(request.form(params)).await
+    /// Posts the parameters as a form.
+    pub(crate) async fn post_form(&self, request: &ApiRequest) -> anyhow::Result<ApiResponse> {
+        let post = self.http.post(request.url(&self.base));
+        self.send(post.form(&request.params)).await
     }
 
     async fn successful_response(
@@ -127,7 +172,7 @@ impl QueryClient {
         let body: Value =
             serde_json::from_str(&body).context("the server's response is not JSON")?;
         // A response for a trace ID has the same message in a header and in the body.
-        remarks.extend(body_warning(&body).filter(|said| !remarks.contains(said)));
+        remarks.extend(body_warning(&body)?.filter(|said| !remarks.contains(said)));
         Ok(ApiResponse {
             body,
             remarks,
@@ -153,21 +198,15 @@ fn header_warnings(headers: &HeaderMap) -> Vec<String> {
 }
 
 /// Returns the warning or partial result message in a response body, if it has one.
-fn body_warning(body: &Value) -> Option<String> {
-    let message = body["message"].as_str().filter(|text| !text.is_empty())?;
-    let prefix = match body["status"].as_str() {
-        Some("PARTIAL") => "partial result",
-        _ => "warning",
+fn body_warning(body: &Value) -> anyhow::Result<Option<String>> {
+    let ResultWithPartialStatus::<()> {
+        status, message, ..
+    } = decode(body)?;
+    let prefix = match status {
+        Some(ReportStatus::Partial) => "partial result",
+        Some(ReportStatus::Complete) | None => "warning",
     };
-    Some(format!("{prefix}: {message}"))
-}
-
-fn build_url(base: &Url, segments: &[impl AsRef<str>]) -> Url {
-    let mut url = base.clone();
-    if let Ok(mut path) = url.path_segments_mut() {
-        path.pop_if_empty().extend(segments);
-    }
-    url
+    Ok((!message.is_empty()).then(|| format!("{prefix}: {message}")))
 }
 
 #[cfg(test)]
@@ -177,10 +216,8 @@ mod tests {
     #[test]
     fn names_are_escaped_and_a_path_of_the_endpoint_stays() {
         let base = "http://host:3200/tempo/".parse().unwrap();
-        let url = build_url(
-            &base,
-            &["api", "v2", "search", "tag", "span.a/b c", "values"].map(str::to_owned),
-        );
+        let request = ApiRequest::new(&takt_endpoints::table::TAG_VALUES_V2);
+        let url = request.with_path_value("span.a/b c").url(&base);
         assert_eq!(
             url.as_str(),
             "http://host:3200/tempo/api/v2/search/tag/span.a%2Fb%20c/values"
@@ -214,10 +251,13 @@ mod tests {
     fn a_body_may_say_something_too() {
         let body = |status: &str| serde_json::json!({"status": status, "message": "so"});
         assert_eq!(
-            body_warning(&body("PARTIAL")).unwrap(),
+            body_warning(&body("PARTIAL")).unwrap().unwrap(),
             "partial result: so"
         );
-        assert_eq!(body_warning(&body("")).unwrap(), "warning: so");
-        assert_eq!(body_warning(&serde_json::json!({})), None);
+        assert_eq!(
+            body_warning(&body("COMPLETE")).unwrap().unwrap(),
+            "warning: so"
+        );
+        assert_eq!(body_warning(&serde_json::json!({})).unwrap(), None);
     }
 }

@@ -1,9 +1,11 @@
 //! `takt query differences`: the attribute values that set a selection of spans apart.
 
 use console::Alignment;
-use serde_json::Value;
+use takt_analysis::AttributeDifferences;
+use takt_endpoints::parameters::{Q, SAMPLE_SPANS, SELECTION, SELECTION_END, SELECTION_START};
+use takt_endpoints::table::DIFFERENCES;
 
-use super::json::{array_field, f64_field, str_field};
+use super::client::ApiRequest;
 use super::screen::TerminalScreen;
 use super::table::TerminalTable;
 
@@ -26,25 +28,21 @@ pub(super) struct Args {
 }
 
 impl Args {
-    pub(super) fn params(&self) -> Vec<(&'static str, Option<String>)> {
-        vec![
-            ("selection", Some(self.selection.clone())),
-            ("q", self.among.clone()),
-            ("selectionStart", self.selection_start.clone()),
-            ("selectionEnd", self.selection_end.clone()),
-            ("sampleSpans", self.sample_spans.map(|it| it.to_string())),
-        ]
+    pub(super) fn request(&self) -> ApiRequest {
+        ApiRequest::new(&DIFFERENCES)
+            .with(SELECTION, &self.selection)
+            .with_optional(Q, self.among.as_ref())
+            .with_optional(SELECTION_START, self.selection_start.as_ref())
+            .with_optional(SELECTION_END, self.selection_end.as_ref())
+            .with_optional(SAMPLE_SPANS, self.sample_spans)
     }
 }
 
-pub(super) fn draw(body: &Value, screen: &TerminalScreen) -> String {
-    let (selection, baseline) = (
-        f64_field(body, "selectionSpans"),
-        f64_field(body, "baselineSpans"),
-    );
+pub(super) fn draw(result: &AttributeDifferences, screen: &TerminalScreen) -> String {
+    let (selection, baseline) = (result.selection_spans, result.baseline_spans);
     let mut summary = format!("{selection} selected spans, {baseline} other spans");
-    if let Some(sample) = body.get("sample") {
-        let percent = 100.0 * f64_field(sample, "spans") / f64_field(sample, "totalSpans");
+    if let Some(sample) = result.sample {
+        let percent = 100.0 * sample.spans as f64 / sample.total_spans as f64;
         summary += &format!(", estimated from {percent:.1}% of the stored spans");
     }
     if selection == 0.0 || baseline == 0.0 {
@@ -52,8 +50,7 @@ pub(super) fn draw(body: &Value, screen: &TerminalScreen) -> String {
             "{summary}\nA comparison needs spans on both sides. Change the selection or the time range."
         );
     }
-    let differences = array_field(body, "differences");
-    if differences.is_empty() {
+    if result.differences.is_empty() {
         return format!("{summary}\nNo attribute value is clearly more frequent in the selection.");
     }
     let mut table = TerminalTable::new([
@@ -63,18 +60,19 @@ pub(super) fn draw(body: &Value, screen: &TerminalScreen) -> String {
         ("95% CI", Alignment::Right),
         ("CONDITION", Alignment::Left),
     ]);
-    for difference in differences {
+    for difference in &result.differences {
         let mut row = Vec::new();
-        for side in ["selection", "baseline"] {
-            let percent = |key| 100.0 * f64_field(&difference[side], key);
-            row.push(format!("{:.1}%", percent("fraction")));
-            row.push(format!("{:.1}-{:.1}", percent("low"), percent("high")));
+        for side in [difference.selection, difference.baseline] {
+            row.push(format!("{:.1}%", 100.0 * side.fraction));
+            row.push(format!("{:.1}-{:.1}", 100.0 * side.low, 100.0 * side.high));
         }
-        let query = difference["query"].as_str();
+        let property = &difference.property;
         row.push(
-            query
-                .unwrap_or_else(|| str_field(difference, "condition"))
-                .to_owned(),
+            property
+                .query
+                .as_ref()
+                .unwrap_or(&property.condition)
+                .clone(),
         );
         table.push(row, None);
     }
@@ -86,6 +84,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::query::json::decode;
 
     #[test]
     fn a_difference_is_printed_with_its_intervals_and_the_sample_size() {
@@ -94,12 +93,12 @@ mod tests {
             "baselineSpans": 1800,
             "sample": {"spans": 1000, "totalSpans": 8000},
             "differences": [{
-                "condition": "span.shard = 7",
+                "attribute": "span.shard", "match": "value", "condition": "span.shard = 7",
                 "selection": {"fraction": 0.6, "low": 0.5, "high": 0.7},
                 "baseline": {"fraction": 0.05, "low": 0.04, "high": 0.06},
             }],
         });
-        let printed = draw(&body, &TerminalScreen::plain());
+        let printed = draw(&decode(&body).unwrap(), &TerminalScreen::plain());
         assert_eq!(
             printed.lines().collect::<Vec<_>>(),
             [
@@ -114,7 +113,7 @@ mod tests {
     fn a_result_without_differences_says_so() {
         let body = json!({"selectionSpans": 3, "baselineSpans": 40, "differences": []});
         assert_eq!(
-            draw(&body, &TerminalScreen::plain()),
+            draw(&decode(&body).unwrap(), &TerminalScreen::plain()),
             "3 selected spans, 40 other spans\nNo attribute value is clearly more frequent in the selection."
         );
     }

@@ -1,21 +1,21 @@
 //! The result of `takt query find`: the trace with that ID, and a table of the spans that have the value.
 
 use console::Alignment;
-use serde_json::Value;
+use takt_query::{FindResponse, MatchingTrace};
 
-use super::json::{array_field, str_field, u64_field};
 use super::screen::TerminalScreen;
 use super::table::TerminalTable;
 use super::units::format_timestamp;
 
-pub(super) fn render_matches(body: &Value, screen: &TerminalScreen) -> String {
+pub(super) fn render_matches(found: &FindResponse, screen: &TerminalScreen) -> String {
     let mut lines = Vec::new();
-    if let Some(id) = body["traceId"].as_str() {
+    if let Some(id) = &found.trace_id {
         lines.push(format!("a trace has this ID: takt query trace {id}"));
     }
-    let (dropped, kept): (Vec<&Value>, Vec<&Value>) = array_field(body, "traces")
+    let (dropped, kept): (Vec<_>, Vec<_>) = found
+        .traces
         .iter()
-        .partition(|trace| body["dropped"] == true || trace["dropped"] == true);
+        .partition(|trace| found.dropped || trace.dropped);
     if !kept.is_empty() {
         lines.push(matches_table(&kept).draw(screen));
     }
@@ -29,20 +29,19 @@ pub(super) fn render_matches(body: &Value, screen: &TerminalScreen) -> String {
     lines.join("\n")
 }
 
-fn matches_table(traces: &[&Value]) -> TerminalTable {
+fn matches_table(traces: &[&MatchingTrace]) -> TerminalTable {
     let headings = ["START", "TRACE", "SERVICE", "SPAN", "ATTRIBUTE"];
     let mut table = TerminalTable::new(headings.map(|name| (name, Alignment::Left)));
     for trace in traces {
-        for span in array_field(trace, "spans") {
-            let keys = array_field(span, "attributes")
-                .iter()
-                .filter_map(Value::as_str);
+        let start = trace.start_time_unix_nano.parse().map(format_timestamp);
+        let start = start.unwrap_or_else(|_| trace.start_time_unix_nano.clone());
+        for span in &trace.spans {
             let row = vec![
-                format_timestamp(u64_field(trace, "startTimeUnixNano")),
-                str_field(trace, "traceId").to_owned(),
-                str_field(span, "service").to_owned(),
-                str_field(span, "name").to_owned(),
-                keys.collect::<Vec<_>>().join(", "),
+                start.clone(),
+                trace.trace_id.clone(),
+                span.service.clone(),
+                span.name.clone(),
+                span.attributes.join(", "),
             ];
             table.push(row, None);
         }
@@ -52,17 +51,28 @@ fn matches_table(traces: &[&Value]) -> TerminalTable {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::query::json::decode;
+
+    fn trace(id: &str) -> Value {
+        let span = json!({"spanId": "ad", "service": "shop", "name": "pay", "attributes": ["order.id", "ref"]});
+        json!({
+            "traceId": id, "rootServiceName": "shop", "rootTraceName": "GET /", "durationMs": 1,
+            "startTimeUnixNano": "1700000000000000000", "matched": 1, "spans": [span],
+        })
+    }
+
+    fn print(body: &Value) -> String {
+        render_matches(&decode(body).unwrap(), &TerminalScreen::plain())
+    }
 
     #[test]
     fn a_match_names_its_span_and_attributes() {
-        let span = json!({"service": "shop", "name": "pay", "attributes": ["order.id", "ref"]});
-        let trace =
-            json!({"traceId": "f00", "startTimeUnixNano": "1700000000000000000", "spans": [span]});
-        let body = json!({"traceId": "bad", "dropped": true, "traces": [trace]});
-        let printed = render_matches(&body, &TerminalScreen::plain());
+        let body =
+            json!({"traceId": "bad", "dropped": true, "traces": [trace("f00")], "query": "{ }"});
+        let printed = print(&body);
         assert_eq!(
             printed.lines().collect::<Vec<_>>(),
             [
@@ -73,18 +83,17 @@ mod tests {
             ]
         );
         assert_eq!(
-            render_matches(&json!({"traces": []}), &TerminalScreen::plain()),
+            print(&json!({"traces": [], "dropped": false, "query": "{ }"})),
             "no trace has this ID or attribute value"
         );
     }
 
     #[test]
     fn dropped_traces_follow_the_kept_ones() {
-        let spans = json!([{"service": "shop", "name": "pay"}]);
-        let dropped = json!({"traceId": "bad", "dropped": true, "spans": spans});
-        let kept = json!({"traceId": "f00", "spans": spans});
-        let body = json!({"dropped": false, "traces": [dropped, kept]});
-        let printed = render_matches(&body, &TerminalScreen::plain());
+        let mut dropped = trace("bad");
+        dropped["dropped"] = true.into();
+        let body = json!({"dropped": false, "traces": [dropped, trace("f00")], "query": "{ }"});
+        let printed = print(&body);
         let (kept, dropped) = printed.split_once("sampling dropped these").unwrap();
         assert!(kept.contains("f00") && !kept.contains("bad"), "{printed}");
         assert!(

@@ -1,11 +1,12 @@
 //! Renders the results of metrics queries: charts for a range query, and a table for an instant query.
 
 use console::Alignment;
-use serde_json::Value;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
 use takt_traceql::{BinaryOp, Field, FieldKind, Intrinsic, MetricsExpr, MetricsFunction};
+use takt_wire::tempopb::{InstantSeries, QueryInstantResponse, QueryRangeResponse, TimeSeries};
 
 use super::chart::{self, TimeAxis};
-use super::json::{array_field, attributes, f64_field, u64_field};
+use super::json::format_attributes;
 use super::screen::{TerminalScreen, TextStyle};
 use super::table::TerminalTable;
 use super::units::DisplayUnit;
@@ -20,11 +21,12 @@ pub(super) struct ChartSeries {
     pub(super) points: Vec<(i64, f64)>,
 }
 
-pub(super) fn render_range(body: &Value, query: &MetricsExpr, screen: &TerminalScreen) -> String {
-    let series: Vec<ChartSeries> = array_field(body, "series")
-        .iter()
-        .map(parse_range_series)
-        .collect();
+pub(super) fn render_range(
+    response: &QueryRangeResponse,
+    query: &MetricsExpr,
+    screen: &TerminalScreen,
+) -> String {
+    let series: Vec<ChartSeries> = response.series.iter().map(range_series).collect();
     let Some(axis) = TimeAxis::for_series(&series) else {
         return "no series".to_owned();
     };
@@ -43,11 +45,12 @@ pub(super) fn render_range(body: &Value, query: &MetricsExpr, screen: &TerminalS
     draw_charts(series, axis, infer_unit(query), screen)
 }
 
-pub(super) fn render_instant(body: &Value, query: &MetricsExpr, screen: &TerminalScreen) -> String {
-    let mut series: Vec<ChartSeries> = array_field(body, "series")
-        .iter()
-        .map(parse_instant_series)
-        .collect();
+pub(super) fn render_instant(
+    response: &QueryInstantResponse,
+    query: &MetricsExpr,
+    screen: &TerminalScreen,
+) -> String {
+    let mut series: Vec<ChartSeries> = response.series.iter().map(instant_series).collect();
     if series.is_empty() {
         return "no series".to_owned();
     }
@@ -98,33 +101,29 @@ impl ChartSeries {
     }
 }
 
-fn parse_range_series(series: &Value) -> ChartSeries {
-    let mut points: Vec<(i64, f64)> = array_field(series, "samples")
+fn range_series(series: &TimeSeries) -> ChartSeries {
+    let mut points: Vec<(i64, f64)> = series
+        .samples
         .iter()
-        .map(|sample| {
-            (
-                u64_field(sample, "timestampMs").cast_signed(),
-                f64_field(sample, "value"),
-            )
-        })
+        .map(|sample| (sample.timestamp_ms, sample.value))
         .filter(|(_, value)| value.is_finite())
         .collect();
     points.sort_by_key(|(at, _)| *at);
     ChartSeries {
-        labels: parse_labels(series),
+        labels: format_labels(&series.labels),
         points,
     }
 }
 
-fn parse_instant_series(series: &Value) -> ChartSeries {
+fn instant_series(series: &InstantSeries) -> ChartSeries {
     ChartSeries {
-        labels: parse_labels(series),
-        points: vec![(0, f64_field(series, "value"))],
+        labels: format_labels(&series.labels),
+        points: vec![(0, series.value)],
     }
 }
 
-fn parse_labels(series: &Value) -> Vec<(String, String)> {
-    attributes(series, "labels")
+fn format_labels(labels: &[KeyValue]) -> Vec<(String, String)> {
+    format_attributes(labels)
         .map(|(key, value)| (key.to_owned(), value))
         .collect()
 }

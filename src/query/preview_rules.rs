@@ -1,25 +1,35 @@
 //! `takt query preview-rules`: shows what attribute rules would change in stored spans.
 
 use console::Alignment;
-use serde_json::Value;
+use takt_analysis::RulePreview;
+use takt_endpoints::parameters::{Q, RULES};
+use takt_endpoints::table::RULE_PREVIEW;
 
-use super::json::{str_field, u64_field};
+use super::client::ApiRequest;
 use super::screen::TerminalScreen;
 use super::table::TerminalTable;
+use crate::input::encoding::read_file_or_stdin;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// JSON file with the rules, or `-` for standard input. By default, the ready-made rules are used.
     #[arg(long, value_name = "FILE")]
-    pub(super) rules: Option<String>,
+    rules: Option<String>,
     /// TraceQL search that selects the traces to check.
     #[arg(long, value_name = "QUERY", default_value = "{ }")]
-    pub(super) among: String,
+    among: String,
 }
 
-pub(super) fn render(body: &Value, screen: &TerminalScreen) -> String {
-    let traces = u64_field(body, "traces");
-    let values = u64_field(body, "values");
+impl Args {
+    pub(super) fn request(&self) -> anyhow::Result<ApiRequest> {
+        let rules = self.rules.as_deref().map(read_file_or_stdin).transpose()?;
+        let request = ApiRequest::new(&RULE_PREVIEW).with(Q, &self.among);
+        Ok(request.with_optional(RULES, rules))
+    }
+}
+
+pub(super) fn render(preview: &RulePreview, screen: &TerminalScreen) -> String {
+    let (traces, values) = (preview.traces, preview.values);
     let summary = format!("Traces checked: {traces}. Values changed: {values}.");
     if values == 0 {
         return summary;
@@ -31,12 +41,12 @@ pub(super) fn render(body: &Value, screen: &TerminalScreen) -> String {
         ("EXAMPLE", Alignment::Left),
         ("BECOMES", Alignment::Left),
     ]);
-    for (key, changes) in body["keys"].as_object().into_iter().flatten() {
+    for (key, changes) in &preview.keys {
         let cells = [
             key.clone(),
-            u64_field(changes, "values").to_string(),
-            str_field(changes, "before").to_owned(),
-            changes["after"].as_str().unwrap_or("(dropped)").to_owned(),
+            changes.values.to_string(),
+            changes.before.clone(),
+            changes.after.as_deref().unwrap_or("(dropped)").to_owned(),
         ];
         table.push(cells.into(), None);
     }

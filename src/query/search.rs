@@ -3,24 +3,23 @@
 use std::collections::BTreeMap;
 
 use console::Alignment;
-use serde_json::Value;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use takt_wire::tempopb::{SearchResponse, Span, TraceSearchMetadata};
 
-use super::json::{array_field, attributes, str_field, u64_field};
+use super::json::format_attributes;
 use super::screen::{TerminalScreen, TextStyle};
 use super::table::TerminalTable;
 use super::units::{format_duration, format_timestamp};
 
-pub(super) fn render_traces(body: &Value, screen: &TerminalScreen) -> String {
-    let traces = array_field(body, "traces");
+pub(super) fn render_traces(response: &SearchResponse, screen: &TerminalScreen) -> String {
+    let traces = &response.traces;
     if traces.is_empty() {
         return "no traces match".to_owned();
     }
-    let of_sets = distinct_attribute_keys(
-        traces
-            .iter()
-            .flat_map(|trace| array_field(trace, "spanSets")),
-    );
-    let of_spans = distinct_attribute_keys(traces.iter().flat_map(matched_spans));
+    let sets = || traces.iter().flat_map(|trace| &trace.span_sets);
+    let spans = sets().flat_map(|set| &set.spans);
+    let of_sets = distinct_keys(sets().flat_map(|set| &set.attributes));
+    let of_spans = distinct_keys(spans.flat_map(|span| &span.attributes));
     let mut headings = vec![
         ("START", Alignment::Left),
         ("DURATION", Alignment::Right),
@@ -36,14 +35,14 @@ pub(super) fn render_traces(body: &Value, screen: &TerminalScreen) -> String {
     }
     let mut table = TerminalTable::new(headings);
     for trace in traces {
-        for (at, set) in array_field(trace, "spanSets").iter().enumerate() {
+        for (at, set) in trace.span_sets.iter().enumerate() {
             let mut row = if at == 0 {
                 trace_cells(trace)
             } else {
                 vec![String::new(); 4]
             };
-            row.push(u64_field(set, "matched").to_string());
-            row.extend(attribute_cells(set, &of_sets));
+            row.push(set.matched.to_string());
+            row.extend(attribute_cells(&set.attributes, &of_sets));
             if at == 0
                 && let Some(services) = failed_services(trace)
             {
@@ -51,60 +50,55 @@ pub(super) fn render_traces(body: &Value, screen: &TerminalScreen) -> String {
                 row.push(services);
             }
             table.push(row, Some(TextStyle::Strong));
-            for span in array_field(set, "spans") {
+            for span in &set.spans {
                 let mut row = span_cells(span);
                 row.resize(row.len() + 1 + of_sets.len(), String::new());
-                row.extend(attribute_cells(span, &of_spans));
+                row.extend(attribute_cells(&span.attributes, &of_spans));
                 table.push(row, None);
             }
         }
-        if array_field(trace, "spanSets").is_empty() {
+        if trace.span_sets.is_empty() {
             table.push(trace_cells(trace), Some(TextStyle::Strong));
         }
     }
     table.draw(screen)
 }
 
-fn trace_cells(trace: &Value) -> Vec<String> {
-    let service = str_field(trace, "rootServiceName");
-    let name = match str_field(trace, "rootTraceName") {
-        "" => service.to_owned(),
+fn trace_cells(trace: &TraceSearchMetadata) -> Vec<String> {
+    let service = &trace.root_service_name;
+    let name = match trace.root_trace_name.as_str() {
+        "" => service.clone(),
         name => format!("{service}: {name}"),
     };
     vec![
-        format_timestamp(u64_field(trace, "startTimeUnixNano")),
-        format_duration(u64_field(trace, "durationMs").saturating_mul(1_000_000)),
-        str_field(trace, "traceID").to_owned(),
+        format_timestamp(trace.start_time_unix_nano),
+        format_duration(u64::from(trace.duration_ms) * 1_000_000),
+        trace.trace_id.clone(),
         name,
     ]
 }
 
 /// Lists the services that have a failed span in the trace, if there are any.
-fn failed_services(trace: &Value) -> Option<String> {
-    let services = trace["serviceStats"].as_object()?.iter();
-    let failed = services.filter(|(_, counts)| u64_field(counts, "errorCount") > 0);
+fn failed_services(trace: &TraceSearchMetadata) -> Option<String> {
+    let services = trace.service_stats.iter();
+    let failed = services.filter(|(_, counts)| counts.error_count > 0);
     let names = Vec::from_iter(failed.map(|(name, _)| name.as_str()));
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-fn span_cells(span: &Value) -> Vec<String> {
+fn span_cells(span: &Span) -> Vec<String> {
     vec![
         String::new(),
-        format_duration(u64_field(span, "durationNanos")),
-        format!("  {}", str_field(span, "spanID")),
-        format!("  {}", str_field(span, "name")),
+        format_duration(span.duration_nanos),
+        format!("  {}", span.span_id),
+        format!("  {}", span.name),
     ]
 }
 
-fn matched_spans(trace: &Value) -> impl Iterator<Item = &Value> {
-    let sets = array_field(trace, "spanSets").iter();
-    sets.flat_map(|set| array_field(set, "spans"))
-}
-
-/// Returns the distinct attribute keys of all items, in order of first appearance.
-fn distinct_attribute_keys<'a>(all: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
+/// Returns the distinct keys of attributes, in order of first appearance.
+fn distinct_keys<'a>(attributes: impl Iterator<Item = &'a KeyValue>) -> Vec<&'a str> {
     let mut keys = Vec::new();
-    for (key, _) in all.flat_map(|one| attributes(one, "attributes")) {
+    for key in attributes.map(|it| it.key.as_str()) {
         if !keys.contains(&key) {
             keys.push(key);
         }
@@ -112,8 +106,8 @@ fn distinct_attribute_keys<'a>(all: impl Iterator<Item = &'a Value>) -> Vec<&'a 
     keys
 }
 
-fn attribute_cells(of: &Value, keys: &[&str]) -> Vec<String> {
-    let mut values: BTreeMap<&str, String> = attributes(of, "attributes").collect();
+fn attribute_cells(attributes: &[KeyValue], keys: &[&str]) -> Vec<String> {
+    let mut values: BTreeMap<&str, String> = format_attributes(attributes).collect();
     keys.iter()
         .map(|key| values.remove(key).unwrap_or_default())
         .collect()
@@ -121,9 +115,14 @@ fn attribute_cells(of: &Value, keys: &[&str]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::query::json::decode_tempo;
+
+    fn print(body: &Value) -> String {
+        render_traces(&decode_tempo(body).unwrap(), &TerminalScreen::plain())
+    }
 
     #[test]
     fn traces_show_their_root_their_spansets_and_the_spans_of_these() {
@@ -147,18 +146,15 @@ mod tests {
                                         2.50us    00000000000000ad    POST /pay                                                                POST
             2023-11-14T22:13:20.000Z       0ns  f00                 <root span not yet received>
         "#]]
-        .assert_eq(&render_traces(&body, &TerminalScreen::plain()));
-        assert_eq!(
-            render_traces(&json!({}), &TerminalScreen::plain()),
-            "no traces match"
-        );
+        .assert_eq(&print(&body));
+        assert_eq!(print(&json!({})), "no traces match");
     }
 
     #[test]
     fn a_trace_with_errors_names_the_services_that_failed() {
         let services = json!({"pay": {"errorCount": 1}, "shop": {"spanCount": 1}});
         let trace = json!({"rootServiceName": "shop", "spanSets": [{}], "serviceStats": services});
-        let table = render_traces(&json!({"traces": [trace]}), &TerminalScreen::plain());
+        let table = print(&json!({"traces": [trace]}));
         let last_cells = table.lines().filter_map(|line| line.rsplit("  ").next());
         assert_eq!(Vec::from_iter(last_cells), ["ERRORS IN", "pay"]);
     }

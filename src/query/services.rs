@@ -1,9 +1,9 @@
 //! Prints a service report as tables.
 
 use console::Alignment;
-use serde_json::Value;
+use takt_analysis::{PeriodTotals, RequestStats, ServiceMapNode, ServiceReport};
 
-use super::json::{array_field, f64_field, service_label, str_field};
+use super::json::{service_label, variant_name};
 use super::screen::TerminalScreen;
 use super::table::TerminalTable;
 use super::units::DisplayUnit;
@@ -26,93 +26,72 @@ impl ServiceReportSection {
 }
 
 pub(super) fn render(
-    report: &Value,
+    report: &ServiceReport,
     view: &ServiceReportSection,
     screen: &TerminalScreen,
 ) -> String {
-    let services = || {
-        draw_request_metrics_table(
-            ["SERVICE", "PROBLEMS"],
-            array_field(report, "services"),
-            screen,
-            |it| {
-                let problems = array_field(it, "problems").iter().filter_map(Value::as_str);
-                let callee = it
-                    .get("failingCallee")
-                    .map(|it| format!("calls {}", format_service_graph_node(it)));
-                let problems = problems.chain(callee.as_deref());
-                [
-                    service_label(it, "name"),
-                    Vec::from_iter(problems).join(", "),
-                ]
-            },
-        )
+    let tables = match view {
+        ServiceReportSection::Service(name) if report.services.is_empty() => {
+            return format!("Service `{name}` has no spans in this time range.");
+        }
+        _ if report.services.is_empty() => return "No spans in this time range.".to_owned(),
+        ServiceReportSection::Calls => return draw_calls(report, screen),
+        ServiceReportSection::Services => vec![
+            Some(draw_services(report, screen)),
+            draw_llm_usage(report, screen),
+        ],
+        ServiceReportSection::Service(_) => vec![
+            Some(draw_services(report, screen)),
+            Some(draw_operations(report, screen)),
+            Some(draw_calls(report, screen)),
+            draw_versions(report, screen),
+            draw_error_groups(report, screen),
+            draw_llm_usage(report, screen),
+        ],
     };
-    let calls = || {
-        draw_request_metrics_table(
-            ["CALLER", "CALLEE"],
-            array_field(report, "edges"),
-            screen,
-            |it| {
-                [
-                    format_service_graph_node(&it["caller"]),
-                    format_service_graph_node(&it["callee"]),
-                ]
-            },
-        )
-    };
-    match view {
-        ServiceReportSection::Service(name) if array_field(report, "services").is_empty() => {
-            format!("Service `{name}` has no spans in this time range.")
-        }
-        _ if array_field(report, "services").is_empty() => {
-            "No spans in this time range.".to_owned()
-        }
-        ServiceReportSection::Services => Vec::from_iter(
-            [services()]
-                .into_iter()
-                .chain(draw_llm_usage(report, screen)),
-        )
-        .join("\n"),
-        ServiceReportSection::Calls => calls(),
-        ServiceReportSection::Service(_) => {
-            let operations = draw_request_metrics_table(
-                ["OPERATION", "KIND"],
-                array_field(report, "operations"),
-                screen,
-                |it| ["name", "kind"].map(|key| str_field(it, key).to_owned()),
-            );
-            let details = [
-                draw_versions(report, screen),
-                draw_error_groups(report, screen),
-                draw_llm_usage(report, screen),
-            ];
-            let tables = [services(), operations, calls()]
-                .into_iter()
-                .chain(details.into_iter().flatten());
-            Vec::from_iter(tables).join("\n")
-        }
-    }
+    Vec::from_iter(tables.into_iter().flatten()).join("\n")
+}
+
+fn draw_services(report: &ServiceReport, screen: &TerminalScreen) -> String {
+    let rows = report.services.iter().map(|service| {
+        let mut problems = Vec::from_iter(service.problems.iter().map(variant_name));
+        let callee = service.failing_callee.as_ref();
+        problems.extend(callee.map(|it| format!("calls {}", format_node(it))));
+        let name = service_label(&service.namespace, &service.name);
+        ([name, problems.join(", ")], &service.stats)
+    });
+    draw_request_metrics_table(["SERVICE", "PROBLEMS"], rows, screen)
+}
+
+fn draw_operations(report: &ServiceReport, screen: &TerminalScreen) -> String {
+    let operations = report.operations.iter();
+    let rows = operations.map(|it| ([it.name.clone(), it.kind.clone()], &it.stats));
+    draw_request_metrics_table(["OPERATION", "KIND"], rows, screen)
+}
+
+fn draw_calls(report: &ServiceReport, screen: &TerminalScreen) -> String {
+    let edges = report.edges.iter();
+    let rows = edges.map(|it| ([&it.caller, &it.callee].map(format_node), &it.stats));
+    draw_request_metrics_table(["CALLER", "CALLEE"], rows, screen)
 }
 
 /// Draws a table with the request metrics of each version of a service. Returns `None` for fewer than two versions.
-fn draw_versions(report: &Value, screen: &TerminalScreen) -> Option<String> {
-    let versions = array_field(report, "versions");
-    let labels = |it: &Value| [str_field(it, "version").to_owned()];
-    (versions.len() > 1).then(|| draw_request_metrics_table(["VERSION"], versions, screen, labels))
+fn draw_versions(report: &ServiceReport, screen: &TerminalScreen) -> Option<String> {
+    let versions = report.versions.iter();
+    let rows = versions.map(|it| ([it.version.clone()], &it.stats));
+    (rows.len() > 1).then(|| draw_request_metrics_table(["VERSION"], rows, screen))
 }
 
-fn draw_error_groups(report: &Value, screen: &TerminalScreen) -> Option<String> {
-    let rows = array_field(report, "errorGroups").iter().map(|group| {
-        let mut labels =
-            ["operation", "type", "message"].map(|key| str_field(group, key).to_owned());
-        if let Some(frame) = group["frames"][0].as_str() {
-            labels[2] = format!("{} at {frame}", labels[2]).trim_start().to_owned();
-        }
-        (
-            labels,
-            ["current", "previous"].map(|key| f64_field(group, key)),
-        )
+fn draw_error_groups(report: &ServiceReport, screen: &TerminalScreen) -> Option<String> {
+    let rows = report.error_groups.iter().map(|group| {
+        let message = match group.frames.first() {
+            Some(frame) => format!("{} at {frame}", group.message)
+                .trim_start()
+                .to_owned(),
+            None => group.message.clone(),
+        };
+        let labels = [group.operation.clone(), group.r#type.clone(), message];
+        (labels, [group.current, group.previous])
     });
     draw_counts_table(
         ["OPERATION", "ERROR", "MESSAGE"],
@@ -122,16 +101,13 @@ fn draw_error_groups(report: &Value, screen: &TerminalScreen) -> Option<String> 
     )
 }
 
-fn draw_llm_usage(report: &Value, screen: &TerminalScreen) -> Option<String> {
-    let rows = array_field(report, "models").iter().map(|entry| {
-        let labels = [
-            format_service_graph_node(&entry["service"]),
-            str_field(entry, "model").to_owned(),
-        ];
-        (
-            labels,
-            ["calls", "inputTokens", "outputTokens"].map(|key| f64_field(&entry["current"], key)),
-        )
+fn draw_llm_usage(report: &ServiceReport, screen: &TerminalScreen) -> Option<String> {
+    let rows = report.models.iter().map(|entry| {
+        let labels = [format_node(&entry.service), entry.model.clone()];
+        let counts = entry
+            .current
+            .map(|it| [it.calls, it.input_tokens, it.output_tokens]);
+        (labels, counts.unwrap_or_default())
     });
     draw_counts_table(
         ["SERVICE", "MODEL"],
@@ -166,71 +142,68 @@ fn draw_counts_table<const LABELS: usize, const COUNTS: usize>(
     has_rows.then(|| table.draw(screen))
 }
 
-fn format_service_graph_node(node: &Value) -> String {
-    match str_field(node, "kind") {
-        "service" => service_label(node, "name"),
-        kind => match node["server"].as_str() {
-            Some(server) => format!("{} ({kind} on {server})", str_field(node, "name")),
-            None => format!("{} ({kind})", str_field(node, "name")),
-        },
+fn format_node(node: &ServiceMapNode) -> String {
+    match (node.kind.as_str(), node.server.as_str()) {
+        ("service", _) => service_label(&node.namespace, &node.name),
+        (kind, "") => format!("{} ({kind})", node.name),
+        (kind, server) => format!("{} ({kind} on {server})", node.name),
     }
 }
 
 /// Draws a table with label columns, followed by each row's request rate, errors and latency percentiles.
-fn draw_request_metrics_table<const LABELS: usize>(
+fn draw_request_metrics_table<'a, const LABELS: usize>(
     headings: [&str; LABELS],
-    rows: &[Value],
+    rows: impl Iterator<Item = ([String; LABELS], &'a RequestStats)>,
     screen: &TerminalScreen,
-    labels: impl Fn(&Value) -> [String; LABELS],
 ) -> String {
     let left = headings.map(|it| (it, Alignment::Left));
     let right = ["RATE", "ERRORS", "P50", "P95", "P99", "P95 BEFORE"];
     let right = right.map(|it| (it, Alignment::Right));
     let mut table = TerminalTable::new(left.into_iter().chain(right));
-    for row in rows {
-        let cell = |period: &str, show: &dyn Fn(&Value) -> String| {
-            row.get(period).map_or_else(|| "-".to_owned(), show)
-        };
-        let duration = |period, key| {
-            cell(period, &|it| {
-                DisplayUnit::Seconds.format(f64_field(it, key))
-            })
-        };
+
+    let rate = |it: PeriodTotals| format!("{}/s", DisplayUnit::Number.format(it.rate));
+    let errors = |it: PeriodTotals| format!("{:.1}%", 100.0 * it.errors / it.requests);
+    let duration = |seconds| DisplayUnit::Seconds.format(seconds);
+    for (labels, stats) in rows {
         let measures = [
-            cell("current", &|it| {
-                format!("{}/s", DisplayUnit::Number.format(f64_field(it, "rate")))
-            }),
-            cell("current", &|it| {
-                format!(
-                    "{:.1}%",
-                    100.0 * f64_field(it, "errors") / f64_field(it, "requests")
-                )
-            }),
-            duration("current", "p50"),
-            duration("current", "p95"),
-            duration("current", "p99"),
-            duration("previous", "p95"),
+            stats.current.map(rate),
+            stats.current.map(errors),
+            stats.current.map(|it| duration(it.p50)),
+            stats.current.map(|it| duration(it.p95)),
+            stats.current.map(|it| duration(it.p99)),
+            stats.previous.map(|it| duration(it.p95)),
         ];
-        table.push(labels(row).into_iter().chain(measures).collect(), None);
+        let measures = measures.map(|it| it.unwrap_or_else(|| "-".to_owned()));
+        table.push(labels.into_iter().chain(measures).collect(), None);
     }
     table.draw(screen)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::query::json::decode;
+
+    /// Returns an empty report with `fields` added.
+    fn report_with(fields: &Value) -> ServiceReport {
+        let mut report = json!(ServiceReport::default());
+        for (key, value) in fields.as_object().unwrap() {
+            report[key] = value.clone();
+        }
+        decode(&report).unwrap()
+    }
 
     #[test]
     fn a_service_is_printed_with_its_versions_errors_and_tokens() {
         let service = json!({"name": "api", "namespace": "shop", "kind": "service"});
-        let report = json!({
-            "services": [service],
+        let report = report_with(&json!({
+            "services": [{"name": "api", "namespace": "shop", "problems": []}],
             "versions": [{"version": "1.0"}, {"version": "2.0"}],
             "errorGroups": [{"operation": "load", "type": "KeyError", "message": "no ?", "current": 3, "previous": 0}],
             "models": [{"service": service, "model": "m", "current": {"calls": 2, "inputTokens": 107, "outputTokens": 20}}],
-        });
+        }));
         let text = render(
             &report,
             &ServiceReportSection::Service("api".to_owned()),
@@ -247,10 +220,10 @@ mod tests {
         let current =
             json!({"requests": 200, "errors": 20, "rate": 2, "p50": 0.1, "p95": 0.3, "p99": 2});
         let database = json!({"name": "redis", "kind": "database"});
-        let report = json!({
+        let report = report_with(&json!({
             "services": [{"name": "cart", "problems": ["failing"], "failingCallee": database, "current": current}],
             "edges": [{"caller": {"name": "cart", "kind": "service"}, "callee": database, "previous": current}],
-        });
+        }));
         let rows = |view| {
             let text = render(&report, &view, &TerminalScreen::plain());
             let words = text.lines().skip(1).flat_map(str::split_whitespace);

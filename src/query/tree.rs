@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use anyhow::Context as _;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use serde_json::Value;
+use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
+use takt_wire::tempopb::TraceByIdResponse;
 
-use super::json::{array_field, format_any_value, str_field, u64_field};
+use super::json::format_attributes;
 use super::units::format_duration;
 
 const BAR: usize = 40;
@@ -25,41 +23,32 @@ pub(super) struct TreeSpan {
     error: Option<String>,
 }
 
-/// Returns the spans in a response of `/api/v2/traces`, sorted by start time.
-pub(super) fn parse_spans(body: &Value) -> anyhow::Result<Vec<TreeSpan>> {
+/// Returns the spans of a trace, sorted by start time.
+pub(super) fn sorted_spans(response: &TraceByIdResponse) -> Vec<TreeSpan> {
     let mut spans = Vec::new();
-    for resource in array_field(&body["trace"], "resourceSpans") {
-        let service = array_field(&resource["resource"], "attributes")
-            .iter()
-            .find(|attribute| str_field(attribute, "key") == "service.name")
-            .map_or_else(
-                || "?".to_owned(),
-                |attribute| format_any_value(&attribute["value"]),
-            );
-        for span in array_field(resource, "scopeSpans")
-            .iter()
-            .flat_map(|scope| array_field(scope, "spans"))
-        {
-            let failed = str_field(&span["status"], "code") == "STATUS_CODE_ERROR";
+    for group in response.trace.iter().flat_map(|it| &it.resource_spans) {
+        let service = (group.resource.iter())
+            .flat_map(|resource| format_attributes(&resource.attributes))
+            .find(|(key, _)| *key == "service.name")
+            .map_or_else(|| "?".to_owned(), |(_, name)| name);
+        for span in group.scope_spans.iter().flat_map(|scope| &scope.spans) {
+            let failure = span
+                .status
+                .as_ref()
+                .filter(|it| it.code() == StatusCode::Error);
             spans.push(TreeSpan {
-                id: decode_id(span, "spanId")?,
-                parent: decode_id(span, "parentSpanId")?,
+                id: span.span_id.clone(),
+                parent: span.parent_span_id.clone(),
                 service: service.clone(),
-                name: str_field(span, "name").to_owned(),
-                start: u64_field(span, "startTimeUnixNano"),
-                end: u64_field(span, "endTimeUnixNano"),
-                error: failed.then(|| str_field(&span["status"], "message").to_owned()),
+                name: span.name.clone(),
+                start: span.start_time_unix_nano,
+                end: span.end_time_unix_nano,
+                error: failure.map(|status| status.message.clone()),
             });
         }
     }
     spans.sort_by_key(|span| span.start);
-    Ok(spans)
-}
-
-fn decode_id(span: &Value, key: &str) -> anyhow::Result<Vec<u8>> {
-    BASE64_STANDARD
-        .decode(str_field(span, key))
-        .with_context(|| format!("`{key}` is not base64"))
+    spans
 }
 
 /// Draws a summary of the trace, followed by one line per span.
@@ -177,9 +166,12 @@ fn draw_timeline_bar(span: &TreeSpan, start: u64, end: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use base64::Engine as _;
+    use base64::prelude::BASE64_STANDARD;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::query::json::decode_tempo;
 
     fn span_json(id: u8, parent: u8, start: u64, end: u64, status: &Value) -> Value {
         let code = |id: u8| BASE64_STANDARD.encode(if id == 0 { vec![] } else { vec![id; 8] });
@@ -206,7 +198,7 @@ mod tests {
                 shop: s3   1.00ms  |                    xxxxxxxxxx          |  error: declined
             shop: s4       1.00ms  |                              ==========|
         "#]]
-        .assert_eq(&draw(&parse_spans(&body).unwrap()));
+        .assert_eq(&draw(&sorted_spans(&decode_tempo(&body).unwrap())));
     }
 
     #[test]
@@ -214,7 +206,7 @@ mod tests {
         let body = json!({"trace": {"resourceSpans": [{"scopeSpans": [{"spans": [
             span_json(1, 2, 0, 1, &json!({})), span_json(2, 1, 0, 1, &json!({})), span_json(3, 3, 0, 1, &json!({})),
         ]}]}]}});
-        let spans = parse_spans(&body).unwrap();
+        let spans = sorted_spans(&decode_tempo(&body).unwrap());
         let mut shown: Vec<usize> = depth_first_order(&spans)
             .into_iter()
             .map(|(at, _)| at)

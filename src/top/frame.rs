@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use console::Alignment::{Left, Right};
-use takt_query::SlowQuery;
+use takt_endpoints::responses::SlowQuery;
 
 use super::ProcessSnapshot;
 use super::exposition::label_value;
@@ -146,7 +146,7 @@ impl TopScreen {
         headings.push(("REASON", Left));
         let mut table = TerminalTable::new(headings);
         let row = |name: &str, rates: [f64; RATES.len()], accuracy: SpanAccuracy, reasons: &str| {
-            let mut cells = vec![escape_for_terminal(name, "").into_owned()];
+            let mut cells = vec![name.to_owned()];
             for (rate, (_, metric)) in rates.into_iter().zip(RATES) {
                 let rate = DisplayUnit::Number.format(rate);
                 cells.push(if metric == DISCARDED {
@@ -155,7 +155,7 @@ impl TopScreen {
                     rate
                 });
             }
-            cells.push(escape_for_terminal(reasons, "").into_owned());
+            cells.push(reasons.to_owned());
             cells
         };
         let sum = |column: usize| {
@@ -195,15 +195,9 @@ impl TopScreen {
             ("SLOWEST QUERIES (LAST 5 MINUTES)", Left),
         ]);
         for slow in self.slowest.iter().take(MAX_SLOW_QUERIES) {
-            let cells = [
-                &DisplayUnit::Seconds.format(slow.seconds),
-                &slow.tenant,
-                &slow.query,
-            ];
+            let duration = DisplayUnit::Seconds.format(slow.seconds);
             table.push(
-                cells
-                    .map(|cell| escape_for_terminal(cell, "").into_owned())
-                    .into(),
+                vec![duration, slow.tenant.clone(), slow.query.clone()],
                 None,
             );
         }

@@ -13,8 +13,8 @@ use takt_control_wire::takt::admin::v1::Outcome;
 use super::prune::format_unquoted;
 use crate::ctl::attribute_rules::describe_takeover;
 use crate::ctl::show;
-use crate::ctl::table::format_table;
 use crate::ctl::update::get_nested_message;
+use crate::query::table::format_table;
 use crate::terminal::escape_for_terminal;
 
 /// Names of the fields that contain the settings, in both a request and its resource.

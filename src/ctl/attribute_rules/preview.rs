@@ -8,7 +8,7 @@ use takt_control_wire::takt::admin::v1::overrides_service_client::OverridesServi
 use super::format_output;
 use crate::ctl::call::AdminClient;
 use crate::ctl::show::CtlOutputFormat;
-use crate::ctl::table::format_table;
+use crate::query::table::format_table;
 use crate::terminal::escape_for_terminal;
 
 #[derive(Debug, clap::Args)]

@@ -5,9 +5,9 @@ use takt_control_wire::takt::control::log::v1::InvoiceStanding;
 use takt_domain::ledger::Currency;
 
 use crate::ctl::money::format_amount;
-use crate::ctl::table::format_table;
 use crate::ctl::text::format_date;
 use crate::input::amount::{format_fixed_point, format_percentage};
+use crate::query::table::format_table;
 
 /// Units of bytes, each with its power of ten.
 const BYTE_UNITS: [(u32, &str); 4] = [(3, "kB"), (6, "MB"), (9, "GB"), (12, "TB")];

@@ -4,10 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
-use serde_json::Value;
+use base64::prelude::BASE64_STANDARD;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
+use opentelemetry_proto::tonic::trace::v1::Span;
+use serde_json::{Value, json};
 use takt_model::{KINDS, STATUSES};
-
-use crate::query::json::{array_field, f64_field, str_field, u64_field};
+use takt_wire::tempopb::{
+    QueryRangeResponse, SearchTagValuesV2Response, SearchTagsV2Response, SpanSet,
+    TraceByIdResponse, TraceSearchMetadata,
+};
 
 /// The normalized fields of each item in a response. An item is a trace, a span, a series, or a tag name or value.
 pub(super) type NormalizedItems = BTreeMap<String, NormalizedFields>;
@@ -25,18 +30,14 @@ const NANOS: u64 = 1_000_000_000;
 /// Normalizes the search results of both servers, keyed by trace ID. Omits traces that extend beyond the time range,
 /// because the part of such a trace that a server finds depends on that server's block boundaries.
 pub(super) fn normalize_searches(
-    responses: [&[Value]; 2],
+    responses: [&[TraceSearchMetadata]; 2],
     start: u64,
     end: u64,
 ) -> [NormalizedItems; 2] {
-    let id = |trace: &Value| format!("{:0>32}", str_field(trace, "traceID").to_lowercase());
-    let reaches_out = |trace: &&Value| {
-        let first = u64_field(trace, "startTimeUnixNano");
-        let last = first.saturating_add(
-            u64_field(trace, "durationMs")
-                .saturating_add(1)
-                .saturating_mul(1_000_000),
-        );
+    let id = |trace: &TraceSearchMetadata| format!("{:0>32}", trace.trace_id.to_lowercase());
+    let reaches_out = |trace: &&TraceSearchMetadata| {
+        let first = trace.start_time_unix_nano;
+        let last = first.saturating_add((u64::from(trace.duration_ms) + 1) * 1_000_000);
         first / NANOS < start || last / NANOS >= end
     };
     let all = responses.iter().flat_map(|traces| traces.iter());
@@ -49,51 +50,43 @@ pub(super) fn normalize_searches(
     })
 }
 
-pub(super) fn start_seconds(trace: &Value) -> u64 {
-    u64_field(trace, "startTimeUnixNano") / NANOS
+pub(super) fn start_seconds(trace: &TraceSearchMetadata) -> u64 {
+    trace.start_time_unix_nano / NANOS
 }
 
-fn trace_summary_fields(trace: &Value) -> NormalizedFields {
-    let sets = match array_field(trace, "spanSets") {
-        [] => std::slice::from_ref(&trace["spanSet"]),
-        sets => sets,
+fn trace_summary_fields(trace: &TraceSearchMetadata) -> NormalizedFields {
+    let matches = match trace.span_sets.as_slice() {
+        [] => format_spanset(&trace.span_set.clone().unwrap_or_default()),
+        sets => join_sorted(sets.iter().map(format_spanset)),
     };
-    let matches = sets.iter().map(|set| {
-        let (matched, spans) = (u64_field(set, "matched"), array_field(set, "spans"));
-        let span =
-            |it: &Value| format!("{:0>16}{}", str_field(it, "spanID"), format_attributes(it));
-        // If more spans match than are returned, each server may pick different ones, so ignore them.
-        let shown = spans.iter().filter(|_| spans.len() as u64 >= matched);
-        format!(
-            "{matched}{} {}",
-            format_attributes(set),
-            join_sorted(shown.map(span))
-        )
-    });
     to_text_fields([
-        (
-            "root service",
-            str_field(trace, "rootServiceName").to_owned(),
-        ),
-        ("root span", str_field(trace, "rootTraceName").to_owned()),
-        ("start", u64_field(trace, "startTimeUnixNano").to_string()),
-        ("milliseconds", u64_field(trace, "durationMs").to_string()),
-        ("matching spans", join_sorted(matches)),
+        ("root service", trace.root_service_name.clone()),
+        ("root span", trace.root_trace_name.clone()),
+        ("start", trace.start_time_unix_nano.to_string()),
+        ("milliseconds", trace.duration_ms.to_string()),
+        ("matching spans", matches),
     ])
 }
 
+fn format_spanset(set: &SpanSet) -> String {
+    // If more spans match than are returned, each server may pick different ones, so ignore them.
+    let is_complete = set.spans.len() >= set.matched as usize;
+    let spans = set.spans.iter().filter(|_| is_complete);
+    let spans = spans.map(|it| format!("{:0>16}{}", it.span_id, format_attributes(&it.attributes)));
+    let attributes = format_attributes(&set.attributes);
+    format!("{}{attributes} {}", set.matched, join_sorted(spans))
+}
+
 /// Returns the series of a response by their labels. Samples that are 0 or NaN count as absent.
-pub(super) fn normalize_series(response: &Value) -> NormalizedItems {
-    let all = array_field(response, "series").iter().map(|series| {
-        let labels = attribute_pairs(series, "labels").map(|(key, value)| format!("{key}={value}"));
-        let samples = array_field(series, "samples").iter();
-        let samples =
-            samples.map(|it| (u64_field(it, "timestampMs") / 1000, f64_field(it, "value")));
+pub(super) fn normalize_series(response: &QueryRangeResponse) -> NormalizedItems {
+    let all = response.series.iter().map(|series| {
+        let samples = series.samples.iter();
+        let samples = samples.map(|it| (it.timestamp_ms / 1000, it.value));
         let samples = samples.filter(|(_, value)| *value != 0.0 && !value.is_nan());
         let samples =
             samples.map(|(at, value)| (format!("at {at}"), NormalizedValue::Sample(value)));
         (
-            format!("{{{}}}", join_sorted(labels)),
+            format!("{{{}}}", join_attributes(&series.labels)),
             samples.collect::<NormalizedFields>(),
         )
     });
@@ -102,41 +95,48 @@ pub(super) fn normalize_series(response: &Value) -> NormalizedItems {
 
 /// Converts each tag name in a response to a TraceQL condition, such as `span."a" != nil`. Omits intrinsics such as
 /// `duration`, because a server lists those whatever spans it has.
-pub(super) fn normalize_tag_names(response: &Value) -> NormalizedItems {
-    let scopes = array_field(response, "scopes").iter();
-    let scopes = scopes.filter(|scope| str_field(scope, "name") != "intrinsic");
+pub(super) fn normalize_tag_names(response: &SearchTagsV2Response) -> NormalizedItems {
+    let scopes = response.scopes.iter().filter(|it| it.name != "intrinsic");
     let conditions = scopes.flat_map(|scope| {
-        let tags = array_field(scope, "tags").iter();
-        tags.map(move |tag| format!("{}.{tag} != nil", str_field(scope, "name")))
+        let tags = scope.tags.iter();
+        tags.map(move |tag| format!("{}.{} != nil", scope.name, json!(tag)))
     });
     conditions.map(|it| (it, NormalizedFields::new())).collect()
 }
 
 /// Returns each value of `tag` as a TraceQL condition that finds spans with it.
-pub(super) fn normalize_tag_values(tag: &str, response: &Value) -> NormalizedItems {
-    let conditions =
-        array_field(response, "tagValues")
-            .iter()
-            .map(|it| match str_field(it, "type") {
-                "string" => format!("{tag} = {}", Value::from(str_field(it, "value"))),
-                _ => format!("{tag} = {}", str_field(it, "value")),
-            });
+pub(super) fn normalize_tag_values(
+    tag: &str,
+    response: &SearchTagValuesV2Response,
+) -> NormalizedItems {
+    let values = response.tag_values.iter();
+    let conditions = values.map(|it| match it.r#type.as_str() {
+        "string" => format!("{tag} = {}", json!(it.value)),
+        _ => format!("{tag} = {}", it.value),
+    });
     conditions.map(|it| (it, NormalizedFields::new())).collect()
+}
+
+/// Gives the spans of a trace their OTLP name, `resourceSpans`, if the server used Tempo's older name.
+pub(super) fn rename_batches(body: &mut Value) {
+    if let Some(Value::Object(trace)) = body.get_mut("trace")
+        && let Some(batches) = trace.remove("batches")
+    {
+        trace.insert("resourceSpans".to_owned(), batches);
+    }
 }
 
 /// Normalizes the spans of a trace. Each span's key has the trace ID, span ID and span kind. The kind is needed because
 /// in Zipkin a client span and a server span can share an ID.
-pub(super) fn normalize_spans(trace: &str, response: &Value) -> NormalizedItems {
+pub(super) fn normalize_spans(trace: &str, response: &TraceByIdResponse) -> NormalizedItems {
     let mut all = NormalizedItems::new();
-    let batches = ["resourceSpans", "batches"].map(|key| array_field(&response["trace"], key));
-    for batch in batches.into_iter().flatten() {
-        for scoped in array_field(batch, "scopeSpans") {
-            for span in array_field(scoped, "spans") {
-                let (id, kind) = (
-                    normalize_id(span, "spanId"),
-                    normalize_enum(&span["kind"], &KINDS),
-                );
-                let fields = span_fields(span, &scoped["scope"], &batch["resource"]);
+    for group in response.trace.iter().flat_map(|it| &it.resource_spans) {
+        let resource = group.resource.clone().unwrap_or_default();
+        for scoped in &group.scope_spans {
+            let scope = scoped.scope.clone().unwrap_or_default();
+            for span in &scoped.spans {
+                let (id, kind) = (format_id(&span.span_id), format_enum(span.kind, &KINDS));
+                let fields = span_fields(span, &scope, &resource.attributes);
                 all.insert(format!("{trace}/{id} ({kind})"), fields);
             }
         }
@@ -144,53 +144,35 @@ pub(super) fn normalize_spans(trace: &str, response: &Value) -> NormalizedItems 
     all
 }
 
-fn span_fields(span: &Value, scope: &Value, resource: &Value) -> NormalizedFields {
-    let event = |it: &Value| {
-        format!(
-            "{} {}{}",
-            u64_field(it, "timeUnixNano"),
-            str_field(it, "name"),
-            format_attributes(it)
-        )
-    };
-    let link = |it: &Value| {
-        format!(
-            "{}/{}{}",
-            normalize_id(it, "traceId"),
-            normalize_id(it, "spanId"),
-            format_attributes(it)
-        )
-    };
+fn span_fields(
+    span: &Span,
+    scope: &InstrumentationScope,
+    resource: &[KeyValue],
+) -> NormalizedFields {
+    let events = span.events.iter().map(|event| {
+        let attributes = format_attributes(&event.attributes);
+        format!("{} {}{attributes}", event.time_unix_nano, event.name)
+    });
+    let links = span.links.iter().map(|link| {
+        let (trace, span) = (format_id(&link.trace_id), format_id(&link.span_id));
+        format!("{trace}/{span}{}", format_attributes(&link.attributes))
+    });
+    let status = span.status.clone().unwrap_or_default();
     let mut fields = to_text_fields([
-        ("name", str_field(span, "name").to_owned()),
-        ("parent", normalize_id(span, "parentSpanId")),
-        ("start", u64_field(span, "startTimeUnixNano").to_string()),
-        ("end", u64_field(span, "endTimeUnixNano").to_string()),
-        ("status", normalize_enum(&span["status"]["code"], &STATUSES)),
-        (
-            "status message",
-            str_field(&span["status"], "message").to_owned(),
-        ),
-        ("trace state", str_field(span, "traceState").to_owned()),
-        (
-            "library",
-            format!(
-                "{} {}",
-                str_field(scope, "name"),
-                str_field(scope, "version")
-            ),
-        ),
-        (
-            "events",
-            join_sorted(array_field(span, "events").iter().map(event)),
-        ),
-        (
-            "links",
-            join_sorted(array_field(span, "links").iter().map(link)),
-        ),
+        ("name", span.name.clone()),
+        ("parent", format_id(&span.parent_span_id)),
+        ("start", span.start_time_unix_nano.to_string()),
+        ("end", span.end_time_unix_nano.to_string()),
+        ("status", format_enum(status.code, &STATUSES)),
+        ("status message", status.message),
+        ("trace state", span.trace_state.clone()),
+        ("library", format!("{} {}", scope.name, scope.version)),
+        ("events", join_sorted(events)),
+        ("links", join_sorted(links)),
     ]);
-    for (prefix, of) in [("span", span), ("resource", resource)] {
-        let each = attribute_pairs(of, "attributes");
+
+    for (prefix, attributes) in [("span", span.attributes.as_slice()), ("resource", resource)] {
+        let each = attribute_pairs(attributes);
         fields.extend(
             each.map(|(key, value)| (format!("{prefix}.{key}"), NormalizedValue::Exact(value))),
         );
@@ -210,76 +192,61 @@ fn join_sorted(texts: impl Iterator<Item = String>) -> String {
     texts.join(", ")
 }
 
-/// Formats the sorted attributes of an object in brackets. Returns an empty string if it has none.
-fn format_attributes(of: &Value) -> String {
-    match join_sorted(
-        attribute_pairs(of, "attributes").map(|(key, value)| format!("{key}={value}")),
-    ) {
-        all if all.is_empty() => all,
-        all => format!(" [{all}]"),
+/// Formats sorted attributes in brackets. Returns an empty string if there are none.
+fn format_attributes(attributes: &[KeyValue]) -> String {
+    match attributes {
+        [] => String::new(),
+        _ => format!(" [{}]", join_attributes(attributes)),
     }
 }
 
-fn attribute_pairs<'a>(
-    of: &'a Value,
-    key: &str,
-) -> impl Iterator<Item = (&'a str, String)> + use<'a> {
-    let each = array_field(of, key).iter();
-    each.map(|pair| (str_field(pair, "key"), format_typed_value(&pair["value"])))
+fn join_attributes(attributes: &[KeyValue]) -> String {
+    join_sorted(attribute_pairs(attributes).map(|(key, value)| format!("{key}={value}")))
+}
+
+fn attribute_pairs(attributes: &[KeyValue]) -> impl Iterator<Item = (&str, String)> {
+    let each = attributes.iter();
+    each.map(|it| (it.key.as_str(), format_typed_value(it.value.as_ref())))
 }
 
 /// Formats an attribute value so that its type is visible: `"1"`, `1` and `1.0` all differ.
-fn format_typed_value(value: &Value) -> String {
-    let Some((kind, inner)) = value.as_object().and_then(|it| it.iter().next()) else {
-        return "nil".to_owned();
-    };
-    match (kind.as_str(), inner) {
-        ("intValue", Value::String(digits)) => digits.clone(),
-        ("doubleValue", _) => format!("{:?}", f64_field(value, kind)),
-        ("bytesValue", _) => format!("bytes {inner}"),
-        ("arrayValue", _) => {
-            let each: Vec<String> = array_field(inner, "values")
-                .iter()
-                .map(format_typed_value)
-                .collect();
-            format!("[{}]", each.join(", "))
+fn format_typed_value(value: Option<&AnyValue>) -> String {
+    use any_value::Value as Any;
+
+    match value.and_then(|it| it.value.as_ref()) {
+        None | Some(Any::StringValueStrindex(_)) => "nil".to_owned(),
+        Some(Any::StringValue(text)) => json!(text).to_string(),
+        Some(Any::BoolValue(flag)) => flag.to_string(),
+        Some(Any::IntValue(number)) => number.to_string(),
+        Some(Any::DoubleValue(number)) => format!("{number:?}"),
+        Some(Any::BytesValue(bytes)) => format!("bytes \"{}\"", BASE64_STANDARD.encode(bytes)),
+        Some(Any::KvlistValue(list)) => format!("{{{}}}", join_attributes(&list.values)),
+        Some(Any::ArrayValue(array)) => {
+            let items = array.values.iter().map(Some).map(format_typed_value);
+            format!("[{}]", Vec::from_iter(items).join(", "))
         }
-        ("kvlistValue", _) => {
-            let each =
-                attribute_pairs(inner, "values").map(|(key, value)| format!("{key}={value}"));
-            format!("{{{}}}", join_sorted(each))
-        }
-        _ => inner.to_string(),
     }
 }
 
-/// Returns an ID as lower-case hex. The Base64 form of 8 or 16 bytes is recognized by its trailing `=`.
-fn normalize_id(of: &Value, key: &str) -> String {
-    let id = str_field(of, key);
-    match base64::engine::general_purpose::STANDARD.decode(id) {
-        Ok(bytes) if id.ends_with('=') => const_hex::encode(bytes),
-        _ => id.to_lowercase(),
+/// Returns an ID as lower-case hex. If the server sent hex instead of Base64, decoding has produced 12 or 24 bytes.
+fn format_id(id: &[u8]) -> String {
+    match id.len() {
+        12 | 24 => BASE64_STANDARD.encode(id).to_lowercase(),
+        _ => const_hex::encode(id),
     }
 }
 
-/// Returns an OTLP enum value as one lower-case word, such as `server` for `SPAN_KIND_SERVER`. If `value` is a number,
-/// it is an index into `words`.
-fn normalize_enum(value: &Value, words: &[&str]) -> String {
-    if let Some(name) = value.as_str() {
-        return name.rsplit('_').next().unwrap_or(name).to_lowercase();
-    }
-    let index = usize::try_from(value.as_u64().unwrap_or(0)).unwrap_or(usize::MAX);
-    words
-        .get(index)
-        .map_or_else(|| value.to_string(), |it| (*it).to_owned())
+/// Returns the word for the number of an OTLP enum value, such as `server` for `SPAN_KIND_SERVER`.
+fn format_enum(number: i32, words: &[&str]) -> String {
+    let word = usize::try_from(number).ok().and_then(|at| words.get(at));
+    word.map_or_else(|| number.to_string(), |it| (*it).to_owned())
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::super::report::ResponseDiff;
     use super::*;
+    use crate::query::json::decode_tempo;
 
     fn differences(tempo: &NormalizedItems, takt: &NormalizedItems) -> Vec<String> {
         ResponseDiff::compare(tempo, takt, 1e-6)
@@ -290,10 +257,9 @@ mod tests {
     #[test]
     fn spelling_is_no_difference_and_a_type_is_one() {
         let trace = |span: Value| {
-            normalize_spans(
-                "t",
-                &json!({"trace": {"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}}),
-            )
+            let mut body = json!({"trace": {"batches": [{"scopeSpans": [{"spans": [span]}]}]}});
+            rename_batches(&mut body);
+            normalize_spans("t", &decode_tempo(&body).unwrap())
         };
         let with = |value: Value| {
             json!({"spanId": "AAAAAAAAAP8=", "kind": "SPAN_KIND_SERVER", "status": {}, "endTimeUnixNano": "7",
@@ -312,9 +278,8 @@ mod tests {
     #[test]
     fn samples_may_differ_in_their_last_digits_and_zeros_may_be_missing() {
         let response = |samples: Value| {
-            normalize_series(
-                &json!({"series": [{"samples": samples}, {"labels": [{"key": "idle"}]}]}),
-            )
+            let body = json!({"series": [{"samples": samples}, {"labels": [{"key": "idle"}]}]});
+            normalize_series(&decode_tempo(&body).unwrap())
         };
         let tempo =
             response(json!([{"timestampMs": "1000"}, {"timestampMs": "2000", "value": 0.3}]));
@@ -330,7 +295,12 @@ mod tests {
 
     #[test]
     fn a_trace_that_reaches_out_of_the_time_on_either_side_is_not_compared() {
-        let trace = |id: &str, second: u64, ms: u64| json!({"traceID": id, "startTimeUnixNano": (second * NANOS).to_string(), "durationMs": ms});
+        let trace = |id: &str, second: u64, ms: u32| TraceSearchMetadata {
+            trace_id: id.to_owned(),
+            start_time_unix_nano: second * NANOS,
+            duration_ms: ms,
+            ..TraceSearchMetadata::default()
+        };
         let tempo = [
             trace("a", 11, 5),
             trace("b", 19, 5),

@@ -1,10 +1,11 @@
 //! Tests the rendering of complete metrics responses.
 
 use expect_test::expect;
-use serde_json::json;
+use serde_json::{Value, json};
 use takt_traceql::QueryBody;
 
 use super::*;
+use crate::query::json::decode_tempo;
 
 fn metrics(query: &str) -> MetricsExpr {
     match takt_traceql::parse(query).unwrap().body {
@@ -29,7 +30,7 @@ fn a_series_is_drawn_with_its_axes() {
     rate["samples"][4].as_object_mut().unwrap().remove("value");
     let body = json!({"series": [rate]});
     let drawn = render_range(
-        &body,
+        &decode_tempo(&body).unwrap(),
         &metrics("{ } | rate()"),
         &TerminalScreen::terminal(50, false),
     );
@@ -76,7 +77,7 @@ fn durations_are_shown_as_durations_and_gaps_stay_gaps() {
 
     "#]]
     .assert_eq(&render_range(
-        &body,
+        &decode_tempo(&body).unwrap(),
         &query,
         &TerminalScreen::terminal(50, false),
     ));
@@ -94,7 +95,7 @@ fn many_series_are_listed_after_the_highest() {
         .collect();
     let body = json!({ "series": all });
     let drawn = render_range(
-        &body,
+        &decode_tempo(&body).unwrap(),
         &metrics("{ } | rate() by (name)"),
         &TerminalScreen::plain(),
     );
@@ -136,7 +137,7 @@ fn buckets_become_a_heat_map() {
 
     "#]]
     .assert_eq(&render_range(
-        &body,
+        &decode_tempo(&body).unwrap(),
         &query,
         &TerminalScreen::terminal(50, false),
     ));
@@ -153,9 +154,17 @@ fn an_instant_is_a_table_highest_first() {
         500ms  name=low
           NaN  name=odd
     "#]]
-    .assert_eq(&render_instant(&body, &query, &TerminalScreen::plain()));
+    .assert_eq(&render_instant(
+        &decode_tempo(&body).unwrap(),
+        &query,
+        &TerminalScreen::plain(),
+    ));
     assert_eq!(
-        render_instant(&json!({}), &query, &TerminalScreen::plain()),
+        render_instant(
+            &decode_tempo(&json!({})).unwrap(),
+            &query,
+            &TerminalScreen::plain()
+        ),
         "no series"
     );
 }
@@ -180,7 +189,11 @@ fn a_comparison_shows_what_differs_first() {
             90.0%     50.0%  span.region  north
             10.0%     50.0%  span.region  south
     "#]]
-    .assert_eq(&render_range(&body, &query, &TerminalScreen::plain()));
+    .assert_eq(&render_range(
+        &decode_tempo(&body).unwrap(),
+        &query,
+        &TerminalScreen::plain(),
+    ));
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub use latency::{
 };
 pub use rule_preview::{KeyChanges, RulePreview, RulePreviewRequest, preview_rules};
 pub use sample::TraceSetQuery;
+pub use services::report::ServiceMapNode;
+pub use services::stats::{PeriodTotals, RequestStats};
 pub use services::{ServiceReport, ServicesRequest, service_report};
 pub use statements::{StatementReport, statement_report};
 pub use timeline::TimelineRequest;

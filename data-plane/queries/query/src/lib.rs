@@ -37,7 +37,7 @@ pub use base::{request, work};
 pub use executor::context::{CellScope, RequestContext};
 pub use executor::read::TrackedRead;
 pub use executor::{DroppedSpanStores, Executor, ExecutorDeps};
-pub use operations::find::{FindRequest, FindResponse, find_value};
+pub use operations::find::{FindRequest, FindResponse, MatchingTrace, find_value};
 pub use operations::querier_service::QuerierService;
 pub use operations::recent_service::RecentSpansService;
 pub use operations::sampling_delay::sampling_delay;

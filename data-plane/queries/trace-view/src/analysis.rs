@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_model::semconv::SERVICE_NAMESPACE;
 use takt_trace::services::ServiceName;
 use takt_wire::tempopb::Trace;
@@ -18,63 +18,65 @@ use takt_wire::tempopb::Trace;
 use crate::critical_path::critical_path;
 use crate::span_tree::{ClockSkew, SpanTree, TimedSpan};
 use crate::value::{service_name, string_attribute};
-use serial_calls::SerialCalls;
-use tokens::LlmTokenTotals;
+pub use serial_calls::SerialCalls;
+pub use tokens::LlmTokenTotals;
 
 /// Minimum clock skew that causes a warning. Smaller differences can come from rounded timestamps.
 const MIN_REPORTED_SKEW_NANOS: u64 = 2_000_000;
 
 /// The response of `/api/v2/traces/{id}/analysis`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceAnalysis<'a> {
     /// The time from the earliest start to the latest end of any span.
-    duration_nanos: u64,
-    critical_path: Vec<CriticalPathInterval>,
+    pub duration_nanos: u64,
+    pub critical_path: Vec<CriticalPathInterval>,
     /// The times of each span. Parents come before their children.
-    spans: Vec<SpanTimes>,
+    pub spans: Vec<SpanTimes>,
     /// Statistics for each operation, sorted by descending time on the critical path and then by descending self time.
-    operations: Vec<OperationStats<'a>>,
-    serial_calls: Vec<SerialCalls<'a>>,
+    #[serde(borrow)]
+    pub operations: Vec<OperationStats<'a>>,
+    #[serde(borrow)]
+    pub serial_calls: Vec<SerialCalls<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    tokens: Option<LlmTokenTotals>,
+    pub tokens: Option<LlmTokenTotals>,
     /// Reasons why the times or the critical path can be misleading.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct CriticalPathInterval {
-    span_id: String,
+pub struct CriticalPathInterval {
+    pub span_id: String,
     /// The start of the interval, in nanoseconds since the start of the trace's earliest span.
-    start_nanos: u64,
-    duration_nanos: u64,
+    pub start_nanos: u64,
+    pub duration_nanos: u64,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct SpanTimes {
-    span_id: String,
-    self_nanos: u64,
-    critical_nanos: u64,
+pub struct SpanTimes {
+    pub span_id: String,
+    pub self_nanos: u64,
+    pub critical_nanos: u64,
     /// How far the analysis has moved the span's start, to correct clock skew or rounding.
     #[serde(skip_serializing_if = "Option::is_none")]
-    shift_nanos: Option<i64>,
+    pub shift_nanos: Option<i64>,
 }
 
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct OperationStats<'a> {
-    #[serde(flatten)]
-    service: ServiceName<'a>,
-    name: &'a str,
-    count: u64,
-    errors: u64,
-    total_nanos: u64,
-    self_nanos: u64,
-    critical_nanos: u64,
-    max_nanos: u64,
+pub struct OperationStats<'a> {
+    #[serde(borrow, flatten)]
+    pub service: ServiceName<'a>,
+    pub name: &'a str,
+    pub count: u64,
+    pub errors: u64,
+    pub total_nanos: u64,
+    pub self_nanos: u64,
+    pub critical_nanos: u64,
+    pub max_nanos: u64,
 }
 
 impl<'a> TraceAnalysis<'a> {

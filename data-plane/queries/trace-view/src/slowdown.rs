@@ -17,7 +17,7 @@ mod request_types;
 mod statistics;
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_trace::services::ServiceName;
 
 pub use causes::{CallStats, ExampleTrace, OperationContribution, SlowdownCause, SlowdownKind};
@@ -37,7 +37,7 @@ const MIN_TYPE_SLOWDOWN: f64 = 2.0;
 const MAX_REQUEST_TYPES: usize = 10;
 
 /// One value for the baseline sample of traces, and one for the current sample.
-#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct BaselineAndCurrent<T> {
     pub baseline: T,
@@ -80,7 +80,7 @@ impl<T> BaselineAndCurrent<T> {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum LatencyVerdict {
     Slower,
@@ -93,7 +93,7 @@ pub enum LatencyVerdict {
 
 /// The result of comparing the latency of two samples of traces. Times are weighted means per request, unless their
 /// names say otherwise.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LatencySampleComparison<'a> {
     pub verdict: LatencyVerdict,
@@ -105,12 +105,14 @@ pub struct LatencySampleComparison<'a> {
     pub mix_nanos: f64,
     /// The services that caused the slowdown, the most likely first. Empty unless the verdict is
     /// [`LatencyVerdict::Slower`].
+    #[serde(borrow)]
     pub causes: Vec<SlowdownCause<'a>>,
     /// The request types that take the most time in either sample.
+    #[serde(borrow)]
     pub request_types: Vec<RequestTypeSummary<'a>>,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceSampleSummary {
     pub sampled_traces: usize,
@@ -127,10 +129,10 @@ pub struct TraceSampleSummary {
     pub mean_nanos: f64,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestTypeSummary<'a> {
-    #[serde(flatten)]
+    #[serde(borrow, flatten)]
     pub service: ServiceName<'a>,
     /// The name of the root span. Absent for the request type that collects a service's rare root names.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -143,7 +145,7 @@ pub struct RequestTypeSummary<'a> {
 }
 
 /// The fraction of a sample's requests that have one request type, and their mean duration.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestTypeTraffic {
     pub fraction: f64,

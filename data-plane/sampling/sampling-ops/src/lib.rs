@@ -25,7 +25,7 @@ pub use admin::{decision_counts, run_admin_query, trace_decision};
 pub use backtest::DEFAULT_BACKTEST_SPANS;
 pub use compare::compare_policy_sets;
 pub use counts::{DecisionHistory, decision_history};
-pub use decision::{SamplingDecisionReport, find_decision};
+pub use decision::{SamplingDecisionReport, SamplingOutcome, find_decision};
 pub use explain::{
     DetectedAnomaly, SamplingExplanation, explain, list_anomalies, observed_traffic,
     recent_rejections,
@@ -33,7 +33,7 @@ pub use explain::{
 pub use recommend::recommend;
 pub use repair::repair_partly_kept_traces;
 pub use restore::{DroppedTraceRestorer, RestoreCounts};
-pub use simulate::{BacktestReport, simulate};
+pub use simulate::{BacktestReport, TrafficVolume, simulate};
 
 /// Returns the only tenant of a request. Fails if there are several, or if the caller may see only some of the tenant's
 /// spans, because sampling decisions depend on whole traces.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use opentelemetry_proto::tonic::trace::v1::Span;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_trace::services::{ServiceName, replace_ids};
 
 use super::call_target::CallTarget;
@@ -23,18 +23,18 @@ const OVERLAP_DIVISOR: u64 = 10;
 const RELEVANCE_DIVISOR: u64 = 20;
 
 /// Children of one span that have the same service, name and [`CallTarget`], and that do not overlap.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SerialCalls<'a> {
-    parent_span_id: String,
-    #[serde(flatten)]
-    service: ServiceName<'a>,
+pub struct SerialCalls<'a> {
+    pub parent_span_id: String,
+    #[serde(borrow, flatten)]
+    pub service: ServiceName<'a>,
     /// The name of the spans, with IDs in the name masked.
-    name: Cow<'a, str>,
-    count: usize,
-    total_nanos: u64,
+    pub name: Cow<'a, str>,
+    pub count: usize,
+    pub total_nanos: u64,
     /// The IDs of the spans, in time order.
-    span_ids: Vec<String>,
+    pub span_ids: Vec<String>,
 }
 
 /// Returns the groups of repeated calls that run one after another, the longest total duration first. `spans` and

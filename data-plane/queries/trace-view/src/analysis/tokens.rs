@@ -3,16 +3,16 @@
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_model::semconv::{INPUT_TOKENS, OUTPUT_TOKENS};
 use takt_trace::services::tokens::{SpanTokenUsage, deduplicate_token_counts};
 
 use crate::span_tree::SpanTree;
 
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct LlmTokenTotals {
-    input: u64,
-    output: u64,
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LlmTokenTotals {
+    pub input: u64,
+    pub output: u64,
 }
 
 /// Returns the trace's total LLM input and output tokens, or `None` if no span reports any. `spans` and `scopes` (the

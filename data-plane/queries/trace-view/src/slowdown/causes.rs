@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_trace::services::ServiceName;
 
 use super::measure::{LatencyTestResults, OperationLatencyChange, TraceExcessTime};
@@ -27,10 +27,10 @@ const MIN_CONTRIBUTION: f64 = 0.01;
 const MAX_EXAMPLES: usize = 3;
 
 /// A service that makes requests slower.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SlowdownCause<'a> {
-    #[serde(flatten)]
+    #[serde(borrow, flatten)]
     pub service: ServiceName<'a>,
     /// The time that the service adds to the critical path, averaged over all requests.
     pub added_nanos: f64,
@@ -47,6 +47,7 @@ pub struct SlowdownCause<'a> {
     /// The numbers of sampled traces that use the slower parts.
     pub traces: BaselineAndCurrent<usize>,
     /// The operations that add time, the largest addition first.
+    #[serde(borrow)]
     pub contributions: Vec<OperationContribution<'a>>,
     /// Current traces that show the slowdown.
     pub examples: Vec<ExampleTrace>,
@@ -56,16 +57,16 @@ pub struct SlowdownCause<'a> {
 }
 
 /// The latency that one operation adds, either in its own spans or in the time between a caller and the operation.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OperationContribution<'a> {
-    #[serde(flatten)]
+    #[serde(borrow, flatten)]
     pub service: ServiceName<'a>,
     pub name: &'a str,
     /// Present if the time is in the gap between this caller and the operation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<&'a str>,
-    #[serde(skip_serializing_if = "str::is_empty")]
+    #[serde(default, skip_serializing_if = "str::is_empty")]
     pub caller_namespace: &'a str,
     pub change: SlowdownKind,
     pub added_nanos: f64,
@@ -73,7 +74,7 @@ pub struct OperationContribution<'a> {
     pub usage: BaselineAndCurrent<CallStats>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum SlowdownKind {
     SlowerCalls,
@@ -83,14 +84,14 @@ pub enum SlowdownKind {
     NewCalls,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CallStats {
     pub calls_per_request: f64,
     pub self_nanos_per_call: f64,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExampleTrace {
     pub trace_id: String,

@@ -43,7 +43,7 @@ const FIRST_EXAMPLE_SCORE: f64 = 1e6;
 pub(crate) struct AnomalySampler(pub(crate) AnomalyRule);
 
 /// An unusual behaviour of an operation, for which more traces are kept.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Anomaly {
     pub symptom: Symptom,
     pub service: String,

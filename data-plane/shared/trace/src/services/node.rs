@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use takt_model::semconv::{ENVIRONMENT, SERVICE_NAMESPACE, SERVICE_VERSION};
 
 use super::attributes::Attribute;
@@ -14,12 +14,23 @@ pub const UNKNOWN_SERVICE: &str = "unknown_service";
 
 /// The identity of a service.
 #[derive(
-    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, JsonSchema,
+    Debug,
+    Clone,
+    Copy,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
 )]
 pub struct ServiceName<'a> {
     #[serde(rename = "service")]
     pub name: &'a str,
-    #[serde(skip_serializing_if = "str::is_empty")]
+    #[serde(default, skip_serializing_if = "str::is_empty")]
     pub namespace: &'a str,
 }
 
