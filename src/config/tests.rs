@@ -34,9 +34,9 @@ fn said(config: &Config) -> String {
 }
 
 #[test]
-fn a_budget_is_a_decimal_amount_and_a_whole_number_is_rejected() {
+fn a_budget_is_a_decimal_amount_and_a_small_whole_number_is_rejected() {
     let file = |amount| format!("overrides: {{ defaults: {{ budget: {{ amount: {amount} }} }} }}");
-    for amount in ["200.00", "'200.0'"] {
+    for amount in ["200.00", "'200.0'", "200000000"] {
         let config = read(&file(amount)).unwrap();
         assert_eq!(
             config.settings.overrides.budget_amount, 200_000_000,
@@ -47,7 +47,6 @@ fn a_budget_is_a_decimal_amount_and_a_whole_number_is_rejected() {
     let problem = problems(&file("200"));
     let spellings = ["\"200.00\"", "\"0.0002\""];
     assert!(spellings.iter().all(|it| problem.contains(it)), "{problem}");
-    assert!(problems(&file("1000000")).contains("1000000 is ambiguous"));
 }
 
 #[test]

@@ -457,7 +457,7 @@ limits! {
     routes_off = "routing.off": SWITCHES as RequestCategories, default RequestCategories::default(), zero Allowed;
     /// Monthly budget for bytes received from the tenant. Exceeding it does not reject requests. 0 means no budget. See docs/billing.md.
     budget_bytes = "budget.received_bytes": BYTES as ByteSize, per "month", default ByteSize(0), zero Unbounded;
-    /// Monthly cost budget before tax, in the rate card's currency, such as `200.00`. The API counts it in millionths. 0 means no budget.
+    /// Monthly cost budget before tax, in the rate card's currency, such as `200.00`. The API and the configuration file also accept millionths. 0 means no budget.
     budget_amount = "budget.amount": COUNT as u64, per "month", default 0, zero Unbounded;
 }
 

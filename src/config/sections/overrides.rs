@@ -5,7 +5,7 @@ use takt_model::{BlockFormat, LimitError, LimitField, Limits, OverridesPatch};
 
 use crate::config::fields::SectionReader;
 use crate::config::value::Value;
-use crate::input::amount::{BUDGET_OVERRIDE, BillingValueKind};
+use crate::input::amount::{BUDGET_OVERRIDE, BillingValueKind, UNIT};
 use crate::input::scalar::normalize_override;
 
 impl Value for BlockFormat {
@@ -123,7 +123,14 @@ fn to_api_value(name: &str, text: &str) -> anyhow::Result<String> {
     if name != BUDGET_OVERRIDE {
         return Ok(normalize_override(name, text));
     }
-    BillingValueKind::Money.check_unambiguous(text)?;
+
+    // The file counts millionths like the API, but no budget is meant to be less than one currency unit.
+    if text
+        .parse::<i64>()
+        .is_ok_and(|millionths| millionths < UNIT)
+    {
+        BillingValueKind::Money.check_unambiguous(text)?;
+    }
     Ok(BillingValueKind::Money.parse(text)?.to_string())
 }
 

@@ -23,6 +23,179 @@ pub struct Outcome {
     #[prost(string, repeated, tag = "6")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// The permission that a method requires, and where its request names the tenant.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MethodPermission {
+    /// Path of the request's string field that names the tenant, such as `scope.tenant`. Permission for that tenant is
+    /// then enough. Without such a field, or if it is empty, the caller needs permission for the whole installation.
+    #[prost(string, optional, tag = "5")]
+    pub tenant_field: ::core::option::Option<::prost::alloc::string::String>,
+    /// Path of another field that names the tenant, for requests in which the first one is empty.
+    #[prost(string, optional, tag = "6")]
+    pub fallback_tenant_field: ::core::option::Option<::prost::alloc::string::String>,
+    /// Path of a field that refers to a resource outside any tenant, such as a rate card. If that field is set, the
+    /// caller needs permission for the whole installation, even if the request names a tenant.
+    #[prost(string, optional, tag = "7")]
+    pub global_field: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether permission for any tenant is enough. The handler must then omit the other tenants from its response.
+    #[prost(bool, tag = "8")]
+    pub filters_by_tenant: bool,
+    /// Whether a filtered request that names a tenant needs permission for that very tenant.
+    #[prost(bool, tag = "9")]
+    pub checks_named_tenant: bool,
+    #[prost(oneof = "method_permission::Requirement", tags = "1, 2, 3, 4")]
+    pub requirement: ::core::option::Option<method_permission::Requirement>,
+}
+/// Nested message and enum types in `MethodPermission`.
+pub mod method_permission {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Requirement {
+        /// The caller must be allowed to view this kind of resource.
+        #[prost(enumeration = "super::PermissionResource", tag = "1")]
+        Read(i32),
+        /// The caller must be allowed to change this kind of resource.
+        #[prost(enumeration = "super::PermissionResource", tag = "2")]
+        Write(i32),
+        /// The caller must be allowed to report on this kind of resource, as a node does on its own state and work.
+        #[prost(enumeration = "super::PermissionResource", tag = "3")]
+        Report(i32),
+        /// These callers need no permission. The handler must return only what its caller may see.
+        #[prost(enumeration = "super::Callers", tag = "4")]
+        OpenTo(i32),
+    }
+}
+/// The callers to which a method is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Callers {
+    Unspecified = 0,
+    /// Any caller, even one that has not signed in.
+    All = 1,
+    /// Any authenticated caller.
+    Authenticated = 2,
+}
+impl Callers {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CALLERS_UNSPECIFIED",
+            Self::All => "CALLERS_ALL",
+            Self::Authenticated => "CALLERS_AUTHENTICATED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CALLERS_UNSPECIFIED" => Some(Self::Unspecified),
+            "CALLERS_ALL" => Some(Self::All),
+            "CALLERS_AUTHENTICATED" => Some(Self::Authenticated),
+            _ => None,
+        }
+    }
+}
+/// The resource part of a permission, such as `tenant` in `tenant:write`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PermissionResource {
+    Unspecified = 0,
+    /// Access policies, tokens and identity providers.
+    Access = 1,
+    /// The history of changes.
+    Audit = 2,
+    /// The members of the control plane.
+    Cluster = 3,
+    /// Sampling decisions.
+    Decision = 4,
+    /// Jobs and redactions.
+    Job = 5,
+    /// Usage and billing. No tenant role may write to the ledger, so tenants cannot change their own accounts.
+    Ledger = 6,
+    /// Licences.
+    Licence = 7,
+    /// Whole copies of the control log, which contain secrets.
+    Log = 8,
+    /// Nodes and their leases.
+    Node = 9,
+    /// Limits and other overrides, and attribute rules.
+    Overrides = 10,
+    /// The query log and the running queries. A role's wildcard does not cover them.
+    Queries = 11,
+    /// Resources of any kind, in watches, past revisions and long-running operations.
+    Resource = 12,
+    /// Rings and partitions.
+    Ring = 13,
+    /// Alerting and recording rules.
+    Rules = 14,
+    /// Sampling policies.
+    Sampling = 15,
+    /// The status of the installation.
+    Status = 16,
+    /// The tokens, budget and attribute rules of a tenant, for its team lead. A role's wildcard does not cover them.
+    Team = 17,
+    /// Tenants.
+    Tenant = 18,
+    /// The settings to which nodes subscribe.
+    View = 19,
+}
+impl PermissionResource {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PERMISSION_RESOURCE_UNSPECIFIED",
+            Self::Access => "PERMISSION_RESOURCE_ACCESS",
+            Self::Audit => "PERMISSION_RESOURCE_AUDIT",
+            Self::Cluster => "PERMISSION_RESOURCE_CLUSTER",
+            Self::Decision => "PERMISSION_RESOURCE_DECISION",
+            Self::Job => "PERMISSION_RESOURCE_JOB",
+            Self::Ledger => "PERMISSION_RESOURCE_LEDGER",
+            Self::Licence => "PERMISSION_RESOURCE_LICENCE",
+            Self::Log => "PERMISSION_RESOURCE_LOG",
+            Self::Node => "PERMISSION_RESOURCE_NODE",
+            Self::Overrides => "PERMISSION_RESOURCE_OVERRIDES",
+            Self::Queries => "PERMISSION_RESOURCE_QUERIES",
+            Self::Resource => "PERMISSION_RESOURCE_RESOURCE",
+            Self::Ring => "PERMISSION_RESOURCE_RING",
+            Self::Rules => "PERMISSION_RESOURCE_RULES",
+            Self::Sampling => "PERMISSION_RESOURCE_SAMPLING",
+            Self::Status => "PERMISSION_RESOURCE_STATUS",
+            Self::Team => "PERMISSION_RESOURCE_TEAM",
+            Self::Tenant => "PERMISSION_RESOURCE_TENANT",
+            Self::View => "PERMISSION_RESOURCE_VIEW",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PERMISSION_RESOURCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "PERMISSION_RESOURCE_ACCESS" => Some(Self::Access),
+            "PERMISSION_RESOURCE_AUDIT" => Some(Self::Audit),
+            "PERMISSION_RESOURCE_CLUSTER" => Some(Self::Cluster),
+            "PERMISSION_RESOURCE_DECISION" => Some(Self::Decision),
+            "PERMISSION_RESOURCE_JOB" => Some(Self::Job),
+            "PERMISSION_RESOURCE_LEDGER" => Some(Self::Ledger),
+            "PERMISSION_RESOURCE_LICENCE" => Some(Self::Licence),
+            "PERMISSION_RESOURCE_LOG" => Some(Self::Log),
+            "PERMISSION_RESOURCE_NODE" => Some(Self::Node),
+            "PERMISSION_RESOURCE_OVERRIDES" => Some(Self::Overrides),
+            "PERMISSION_RESOURCE_QUERIES" => Some(Self::Queries),
+            "PERMISSION_RESOURCE_RESOURCE" => Some(Self::Resource),
+            "PERMISSION_RESOURCE_RING" => Some(Self::Ring),
+            "PERMISSION_RESOURCE_RULES" => Some(Self::Rules),
+            "PERMISSION_RESOURCE_SAMPLING" => Some(Self::Sampling),
+            "PERMISSION_RESOURCE_STATUS" => Some(Self::Status),
+            "PERMISSION_RESOURCE_TEAM" => Some(Self::Team),
+            "PERMISSION_RESOURCE_TENANT" => Some(Self::Tenant),
+            "PERMISSION_RESOURCE_VIEW" => Some(Self::View),
+            _ => None,
+        }
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateAccessPolicyRequest {
     #[prost(message, optional, tag = "1")]

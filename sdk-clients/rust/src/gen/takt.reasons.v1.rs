@@ -365,6 +365,7 @@ pub enum Reason {
     RuleUnknown = 356,
     UndoConflict = 357,
     UndoImpossible = 358,
+    TermsDivideUsage = 359,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -732,6 +733,7 @@ impl Reason {
             Self::RuleUnknown => "REASON_RULE_UNKNOWN",
             Self::UndoConflict => "REASON_UNDO_CONFLICT",
             Self::UndoImpossible => "REASON_UNDO_IMPOSSIBLE",
+            Self::TermsDivideUsage => "REASON_TERMS_DIVIDE_USAGE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1102,6 +1104,7 @@ impl Reason {
             "REASON_RULE_UNKNOWN" => Some(Self::RuleUnknown),
             "REASON_UNDO_CONFLICT" => Some(Self::UndoConflict),
             "REASON_UNDO_IMPOSSIBLE" => Some(Self::UndoImpossible),
+            "REASON_TERMS_DIVIDE_USAGE" => Some(Self::TermsDivideUsage),
             _ => None,
         }
     }
