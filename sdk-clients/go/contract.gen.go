@@ -488,4 +488,5 @@ const (
 	ErrRuleUnknown                 Reason = "RULE_UNKNOWN"
 	ErrUndoConflict                Reason = "UNDO_CONFLICT"
 	ErrUndoImpossible              Reason = "UNDO_IMPOSSIBLE"
+	ErrTermsDivideUsage            Reason = "TERMS_DIVIDE_USAGE"
 )

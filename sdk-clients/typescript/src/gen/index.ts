@@ -10,6 +10,7 @@ export * from "./takt/admin/v1/jobs_pb.js";
 export * from "./takt/admin/v1/ledger_pb.js";
 export * from "./takt/admin/v1/licences_pb.js";
 export * from "./takt/admin/v1/log_pb.js";
+export * from "./takt/admin/v1/method_options_pb.js";
 export * from "./takt/admin/v1/nodes_pb.js";
 export * from "./takt/admin/v1/operations_pb.js";
 export * from "./takt/admin/v1/overrides_pb.js";

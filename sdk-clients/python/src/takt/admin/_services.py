@@ -11,6 +11,7 @@ import takt.admin.v1.jobs_pb2
 import takt.admin.v1.ledger_pb2
 import takt.admin.v1.licences_pb2
 import takt.admin.v1.log_pb2
+import takt.admin.v1.method_options_pb2
 import takt.admin.v1.nodes_pb2
 import takt.admin.v1.operations_pb2
 import takt.admin.v1.overrides_pb2

@@ -2627,7 +2627,7 @@ var File_takt_admin_v1_access_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x1atakt/admin/v1/access.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\x90\x01\n" +
+	"\x1atakt/admin/v1/access.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\"\x90\x01\n" +
 	"\fAccessPolicy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1f.takt.admin.v1.AccessPolicySpecR\x04spec\x12\x1d\n" +
@@ -2820,28 +2820,28 @@ const file_takt_admin_v1_access_proto_rawDesc = "" +
 	"\vStampAction\x12\x1c\n" +
 	"\x18STAMP_ACTION_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16STAMP_ACTION_OVERWRITE\x10\x01\x12\x17\n" +
-	"\x13STAMP_ACTION_REJECT\x10\x022\xf6\x04\n" +
-	"\x13AccessPolicyService\x12i\n" +
-	"\x12CreateAccessPolicy\x12(.takt.admin.v1.CreateAccessPolicyRequest\x1a).takt.admin.v1.CreateAccessPolicyResponse\x12`\n" +
-	"\x0fGetAccessPolicy\x12%.takt.admin.v1.GetAccessPolicyRequest\x1a&.takt.admin.v1.GetAccessPolicyResponse\x12i\n" +
-	"\x12ListAccessPolicies\x12(.takt.admin.v1.ListAccessPoliciesRequest\x1a).takt.admin.v1.ListAccessPoliciesResponse\x12i\n" +
-	"\x12UpdateAccessPolicy\x12(.takt.admin.v1.UpdateAccessPolicyRequest\x1a).takt.admin.v1.UpdateAccessPolicyResponse\x12i\n" +
-	"\x12DeleteAccessPolicy\x12(.takt.admin.v1.DeleteAccessPolicyRequest\x1a).takt.admin.v1.DeleteAccessPolicyResponse\x12Q\n" +
+	"\x13STAMP_ACTION_REJECT\x10\x022\xa6\x05\n" +
+	"\x13AccessPolicyService\x12q\n" +
+	"\x12CreateAccessPolicy\x12(.takt.admin.v1.CreateAccessPolicyRequest\x1a).takt.admin.v1.CreateAccessPolicyResponse\"\x06ښ&\x02\x10\x01\x12h\n" +
+	"\x0fGetAccessPolicy\x12%.takt.admin.v1.GetAccessPolicyRequest\x1a&.takt.admin.v1.GetAccessPolicyResponse\"\x06ښ&\x02\b\x01\x12q\n" +
+	"\x12ListAccessPolicies\x12(.takt.admin.v1.ListAccessPoliciesRequest\x1a).takt.admin.v1.ListAccessPoliciesResponse\"\x06ښ&\x02\b\x01\x12q\n" +
+	"\x12UpdateAccessPolicy\x12(.takt.admin.v1.UpdateAccessPolicyRequest\x1a).takt.admin.v1.UpdateAccessPolicyResponse\"\x06ښ&\x02\x10\x01\x12q\n" +
+	"\x12DeleteAccessPolicy\x12(.takt.admin.v1.DeleteAccessPolicyRequest\x1a).takt.admin.v1.DeleteAccessPolicyResponse\"\x06ښ&\x02\x10\x01\x12Y\n" +
 	"\n" +
-	"ListScopes\x12 .takt.admin.v1.ListScopesRequest\x1a!.takt.admin.v1.ListScopesResponse2\xb0\x03\n" +
-	"\fTokenService\x12T\n" +
-	"\vCreateToken\x12!.takt.admin.v1.CreateTokenRequest\x1a\".takt.admin.v1.CreateTokenResponse\x12K\n" +
-	"\bGetToken\x12\x1e.takt.admin.v1.GetTokenRequest\x1a\x1f.takt.admin.v1.GetTokenResponse\x12Q\n" +
+	"ListScopes\x12 .takt.admin.v1.ListScopesRequest\x1a!.takt.admin.v1.ListScopesResponse\"\x06ښ&\x02\b\x012\xd8\x03\n" +
+	"\fTokenService\x12\\\n" +
+	"\vCreateToken\x12!.takt.admin.v1.CreateTokenRequest\x1a\".takt.admin.v1.CreateTokenResponse\"\x06ښ&\x02\x10\x01\x12S\n" +
+	"\bGetToken\x12\x1e.takt.admin.v1.GetTokenRequest\x1a\x1f.takt.admin.v1.GetTokenResponse\"\x06ښ&\x02\b\x01\x12Y\n" +
 	"\n" +
-	"ListTokens\x12 .takt.admin.v1.ListTokensRequest\x1a!.takt.admin.v1.ListTokensResponse\x12T\n" +
-	"\vRevokeToken\x12!.takt.admin.v1.RevokeTokenRequest\x1a\".takt.admin.v1.RevokeTokenResponse\x12T\n" +
-	"\vDeleteToken\x12!.takt.admin.v1.DeleteTokenRequest\x1a\".takt.admin.v1.DeleteTokenResponse2\x80\x04\n" +
-	"\x11OidcIssuerService\x12c\n" +
-	"\x10CreateOidcIssuer\x12&.takt.admin.v1.CreateOidcIssuerRequest\x1a'.takt.admin.v1.CreateOidcIssuerResponse\x12Z\n" +
-	"\rGetOidcIssuer\x12#.takt.admin.v1.GetOidcIssuerRequest\x1a$.takt.admin.v1.GetOidcIssuerResponse\x12`\n" +
-	"\x0fListOidcIssuers\x12%.takt.admin.v1.ListOidcIssuersRequest\x1a&.takt.admin.v1.ListOidcIssuersResponse\x12c\n" +
-	"\x10UpdateOidcIssuer\x12&.takt.admin.v1.UpdateOidcIssuerRequest\x1a'.takt.admin.v1.UpdateOidcIssuerResponse\x12c\n" +
-	"\x10DeleteOidcIssuer\x12&.takt.admin.v1.DeleteOidcIssuerRequest\x1a'.takt.admin.v1.DeleteOidcIssuerResponseB\xad\x01\n" +
+	"ListTokens\x12 .takt.admin.v1.ListTokensRequest\x1a!.takt.admin.v1.ListTokensResponse\"\x06ښ&\x02\b\x01\x12\\\n" +
+	"\vRevokeToken\x12!.takt.admin.v1.RevokeTokenRequest\x1a\".takt.admin.v1.RevokeTokenResponse\"\x06ښ&\x02\x10\x01\x12\\\n" +
+	"\vDeleteToken\x12!.takt.admin.v1.DeleteTokenRequest\x1a\".takt.admin.v1.DeleteTokenResponse\"\x06ښ&\x02\x10\x012\xa8\x04\n" +
+	"\x11OidcIssuerService\x12k\n" +
+	"\x10CreateOidcIssuer\x12&.takt.admin.v1.CreateOidcIssuerRequest\x1a'.takt.admin.v1.CreateOidcIssuerResponse\"\x06ښ&\x02\x10\x01\x12b\n" +
+	"\rGetOidcIssuer\x12#.takt.admin.v1.GetOidcIssuerRequest\x1a$.takt.admin.v1.GetOidcIssuerResponse\"\x06ښ&\x02\b\x01\x12h\n" +
+	"\x0fListOidcIssuers\x12%.takt.admin.v1.ListOidcIssuersRequest\x1a&.takt.admin.v1.ListOidcIssuersResponse\"\x06ښ&\x02\b\x01\x12k\n" +
+	"\x10UpdateOidcIssuer\x12&.takt.admin.v1.UpdateOidcIssuerRequest\x1a'.takt.admin.v1.UpdateOidcIssuerResponse\"\x06ښ&\x02\x10\x01\x12k\n" +
+	"\x10DeleteOidcIssuer\x12&.takt.admin.v1.DeleteOidcIssuerRequest\x1a'.takt.admin.v1.DeleteOidcIssuerResponse\"\x06ښ&\x02\x10\x01B\xad\x01\n" +
 	"\x11com.takt.admin.v1B\vAccessProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -2999,6 +2999,7 @@ func file_takt_admin_v1_access_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_access_proto_msgTypes[1].OneofWrappers = []any{}
 	file_takt_admin_v1_access_proto_msgTypes[18].OneofWrappers = []any{}
 	file_takt_admin_v1_access_proto_msgTypes[19].OneofWrappers = []any{}

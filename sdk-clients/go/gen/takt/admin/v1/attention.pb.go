@@ -250,7 +250,7 @@ var File_takt_admin_v1_attention_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_attention_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtakt/admin/v1/attention.proto\x12\rtakt.admin.v1\x1a\x1ctakt/admin/v1/policies.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x15\n" +
+	"\x1dtakt/admin/v1/attention.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x15\n" +
 	"\x13GetAttentionRequest\"\x86\x01\n" +
 	"\x14GetAttentionResponse\x12)\n" +
 	"\x05needs\x18\x01 \x03(\v2\x13.takt.admin.v1.NeedR\x05needs\x12C\n" +
@@ -263,9 +263,9 @@ const file_takt_admin_v1_attention_proto_rawDesc = "" +
 	"\x05since\x18\x05 \x01(\x06R\x05since\"`\n" +
 	"\fOddPolicySet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x128\n" +
-	"\bfindings\x18\x02 \x03(\v2\x1c.takt.admin.v1.PolicyFindingR\bfindings2k\n" +
-	"\x10AttentionService\x12W\n" +
-	"\fGetAttention\x12\".takt.admin.v1.GetAttentionRequest\x1a#.takt.admin.v1.GetAttentionResponseB\xb0\x01\n" +
+	"\bfindings\x18\x02 \x03(\v2\x1c.takt.admin.v1.PolicyFindingR\bfindings2s\n" +
+	"\x10AttentionService\x12_\n" +
+	"\fGetAttention\x12\".takt.admin.v1.GetAttentionRequest\x1a#.takt.admin.v1.GetAttentionResponse\"\x06ښ&\x02 \x02B\xb0\x01\n" +
 	"\x11com.takt.admin.v1B\x0eAttentionProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -308,6 +308,7 @@ func file_takt_admin_v1_attention_proto_init() {
 	if File_takt_admin_v1_attention_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_policies_proto_init()
 	file_takt_admin_v1_subjects_proto_init()
 	type x struct{}

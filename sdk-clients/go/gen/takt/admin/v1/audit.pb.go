@@ -397,7 +397,7 @@ var File_takt_admin_v1_audit_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x19takt/admin/v1/audit.proto\x12\rtakt.admin.v1\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\xf3\x01\n" +
+	"\x19takt/admin/v1/audit.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\xf3\x01\n" +
 	"\x12ListEntriesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -427,10 +427,11 @@ const file_takt_admin_v1_audit_proto_rawDesc = "" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\"`\n" +
 	"\x14ListRefusalsResponse\x122\n" +
 	"\brefusals\x18\x01 \x03(\v2\x16.takt.admin.v1.RefusalR\brefusals\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x04R\x05total2\xbd\x01\n" +
-	"\fAuditService\x12T\n" +
-	"\vListEntries\x12!.takt.admin.v1.ListEntriesRequest\x1a\".takt.admin.v1.ListEntriesResponse\x12W\n" +
-	"\fListRefusals\x12\".takt.admin.v1.ListRefusalsRequest\x1a#.takt.admin.v1.ListRefusalsResponseB\xac\x01\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total2\xd5\x01\n" +
+	"\fAuditService\x12d\n" +
+	"\vListEntries\x12!.takt.admin.v1.ListEntriesRequest\x1a\".takt.admin.v1.ListEntriesResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x02\x12_\n" +
+	"\fListRefusals\x12\".takt.admin.v1.ListRefusalsRequest\x1a#.takt.admin.v1.ListRefusalsResponse\"\x06ښ&\x02\b\x02B\xac\x01\n" +
 	"\x11com.takt.admin.v1B\n" +
 	"AuditProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
@@ -476,6 +477,7 @@ func file_takt_admin_v1_audit_proto_init() {
 	if File_takt_admin_v1_audit_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_resources_proto_init()
 	file_takt_admin_v1_subjects_proto_init()
 	file_takt_admin_v1_audit_proto_msgTypes[0].OneofWrappers = []any{}

@@ -789,7 +789,7 @@ var File_takt_admin_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/cluster.proto\x12\rtakt.admin.v1\"\xc1\x01\n" +
+	"\x1btakt/admin/v1/cluster.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\xc1\x01\n" +
 	"\aCluster\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\x04R\x04node\x12\x12\n" +
@@ -832,15 +832,19 @@ const file_takt_admin_v1_cluster_proto_rawDesc = "" +
 	"\x18CLUSTER_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13CLUSTER_ROLE_LEADER\x10\x01\x12\x16\n" +
 	"\x12CLUSTER_ROLE_VOTER\x10\x02\x12\x18\n" +
-	"\x14CLUSTER_ROLE_LEARNER\x10\x032\xac\x04\n" +
-	"\x0eClusterService\x12Q\n" +
+	"\x14CLUSTER_ROLE_LEARNER\x10\x032\xec\x04\n" +
+	"\x0eClusterService\x12Y\n" +
 	"\n" +
-	"GetCluster\x12 .takt.admin.v1.GetClusterRequest\x1a!.takt.admin.v1.GetClusterResponse\x12c\n" +
-	"\x10BootstrapCluster\x12&.takt.admin.v1.BootstrapClusterRequest\x1a'.takt.admin.v1.BootstrapClusterResponse\x12N\n" +
-	"\tAddMember\x12\x1f.takt.admin.v1.AddMemberRequest\x1a .takt.admin.v1.AddMemberResponse\x12Z\n" +
-	"\rPromoteMember\x12#.takt.admin.v1.PromoteMemberRequest\x1a$.takt.admin.v1.PromoteMemberResponse\x12W\n" +
-	"\fRemoveMember\x12\".takt.admin.v1.RemoveMemberRequest\x1a#.takt.admin.v1.RemoveMemberResponse\x12]\n" +
-	"\x0eTransferLeader\x12$.takt.admin.v1.TransferLeaderRequest\x1a%.takt.admin.v1.TransferLeaderResponseB\xae\x01\n" +
+	"GetCluster\x12 .takt.admin.v1.GetClusterRequest\x1a!.takt.admin.v1.GetClusterResponse\"\x06ښ&\x02\b\x03\x12k\n" +
+	"\x10BootstrapCluster\x12&.takt.admin.v1.BootstrapClusterRequest\x1a'.takt.admin.v1.BootstrapClusterResponse\"\x06ښ&\x02\x10\x03\x12Z\n" +
+	"\tAddMember\x12\x1f.takt.admin.v1.AddMemberRequest\x1a .takt.admin.v1.AddMemberResponse\"\n" +
+	"ښ&\x02\x10\b\xe0\x9a&\x01\x12f\n" +
+	"\rPromoteMember\x12#.takt.admin.v1.PromoteMemberRequest\x1a$.takt.admin.v1.PromoteMemberResponse\"\n" +
+	"ښ&\x02\x10\x03\xe0\x9a&\x01\x12c\n" +
+	"\fRemoveMember\x12\".takt.admin.v1.RemoveMemberRequest\x1a#.takt.admin.v1.RemoveMemberResponse\"\n" +
+	"ښ&\x02\x10\x03\xe0\x9a&\x01\x12i\n" +
+	"\x0eTransferLeader\x12$.takt.admin.v1.TransferLeaderRequest\x1a%.takt.admin.v1.TransferLeaderResponse\"\n" +
+	"ښ&\x02\x10\x03\xe0\x9a&\x01B\xae\x01\n" +
 	"\x11com.takt.admin.v1B\fClusterProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -907,6 +911,7 @@ func file_takt_admin_v1_cluster_proto_init() {
 	if File_takt_admin_v1_cluster_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_cluster_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

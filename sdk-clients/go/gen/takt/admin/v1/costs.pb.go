@@ -325,7 +325,7 @@ var File_takt_admin_v1_costs_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_costs_proto_rawDesc = "" +
 	"\n" +
-	"\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\x1a&takt/control/log/v1/billing_unit.proto\"|\n" +
+	"\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a&takt/control/log/v1/billing_unit.proto\"|\n" +
 	"\x10ListCostsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -351,9 +351,9 @@ const file_takt_admin_v1_costs_proto_rawDesc = "" +
 	"\x06amount\x18\x03 \x01(\x03B\x04\xa0\xb5\x18\x01R\x06amount\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012]\n" +
-	"\vCostService\x12N\n" +
-	"\tListCosts\x12\x1f.takt.admin.v1.ListCostsRequest\x1a .takt.admin.v1.ListCostsResponseB\xac\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012g\n" +
+	"\vCostService\x12X\n" +
+	"\tListCosts\x12\x1f.takt.admin.v1.ListCostsRequest\x1a .takt.admin.v1.ListCostsResponse\"\bښ&\x04@\x01\b\x06B\xac\x01\n" +
 	"\x11com.takt.admin.v1B\n" +
 	"CostsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
@@ -395,6 +395,7 @@ func file_takt_admin_v1_costs_proto_init() {
 	if File_takt_admin_v1_costs_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_costs_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1172,7 +1172,7 @@ var File_takt_admin_v1_decisions_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_decisions_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtakt/admin/v1/decisions.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a#takt/control/log/v1/decisions.proto\"\xc0\x02\n" +
+	"\x1dtakt/admin/v1/decisions.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a#takt/control/log/v1/decisions.proto\"\xc0\x02\n" +
 	"\aSegment\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x124\n" +
@@ -1277,14 +1277,19 @@ const file_takt_admin_v1_decisions_proto_rawDesc = "" +
 	"\x18DECISION_OUTCOME_DROPPED\x10\x02\x12\x1c\n" +
 	"\x18DECISION_OUTCOME_WAITING\x10\x03\x12\x1d\n" +
 	"\x19DECISION_OUTCOME_REJECTED\x10\x04\x12\x1c\n" +
-	"\x18DECISION_OUTCOME_UNKNOWN\x10\x052\xd7\x03\n" +
-	"\x0fDecisionService\x12T\n" +
-	"\vGetDecision\x12!.takt.admin.v1.GetDecisionRequest\x1a\".takt.admin.v1.GetDecisionResponse\x12f\n" +
-	"\x11GetDecisionCounts\x12'.takt.admin.v1.GetDecisionCountsRequest\x1a(.takt.admin.v1.GetDecisionCountsResponse\x12W\n" +
-	"\fListSegments\x12\".takt.admin.v1.ListSegmentsRequest\x1a#.takt.admin.v1.ListSegmentsResponse\x12Q\n" +
+	"\x18DECISION_OUTCOME_UNKNOWN\x10\x052\xa7\x04\n" +
+	"\x0fDecisionService\x12d\n" +
+	"\vGetDecision\x12!.takt.admin.v1.GetDecisionRequest\x1a\".takt.admin.v1.GetDecisionResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x04\x12v\n" +
+	"\x11GetDecisionCounts\x12'.takt.admin.v1.GetDecisionCountsRequest\x1a(.takt.admin.v1.GetDecisionCountsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x04\x12g\n" +
+	"\fListSegments\x12\".takt.admin.v1.ListSegmentsRequest\x1a#.takt.admin.v1.ListSegmentsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x04\x12a\n" +
 	"\n" +
-	"GetSegment\x12 .takt.admin.v1.GetSegmentRequest\x1a!.takt.admin.v1.GetSegmentResponse\x12Z\n" +
-	"\rRetireSegment\x12#.takt.admin.v1.RetireSegmentRequest\x1a$.takt.admin.v1.RetireSegmentResponseB\xb0\x01\n" +
+	"GetSegment\x12 .takt.admin.v1.GetSegmentRequest\x1a!.takt.admin.v1.GetSegmentResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x04\x12j\n" +
+	"\rRetireSegment\x12#.takt.admin.v1.RetireSegmentRequest\x1a$.takt.admin.v1.RetireSegmentResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x04B\xb0\x01\n" +
 	"\x11com.takt.admin.v1B\x0eDecisionsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1360,6 +1365,7 @@ func file_takt_admin_v1_decisions_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_decisions_proto_msgTypes[1].OneofWrappers = []any{}
 	file_takt_admin_v1_decisions_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}

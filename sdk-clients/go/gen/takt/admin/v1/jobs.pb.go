@@ -1448,7 +1448,7 @@ var File_takt_admin_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x18takt/admin/v1/jobs.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\x1etakt/control/log/v1/jobs.proto\"\xd1\x04\n" +
+	"\x18takt/admin/v1/jobs.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\x1etakt/control/log/v1/jobs.proto\"\xd1\x04\n" +
 	"\x03Job\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -1559,18 +1559,22 @@ const file_takt_admin_v1_jobs_proto_rawDesc = "" +
 	"\x10JOB_STATE_LEASED\x10\x02\x12\x12\n" +
 	"\x0eJOB_STATE_DONE\x10\x03\x12\x16\n" +
 	"\x12JOB_STATE_POISONED\x10\x04\x12\x17\n" +
-	"\x13JOB_STATE_CANCELLED\x10\x052\xa7\x05\n" +
+	"\x13JOB_STATE_CANCELLED\x10\x052\x87\x06\n" +
 	"\n" +
-	"JobService\x12E\n" +
-	"\x06GetJob\x12\x1c.takt.admin.v1.GetJobRequest\x1a\x1d.takt.admin.v1.GetJobResponse\x12K\n" +
-	"\bListJobs\x12\x1e.takt.admin.v1.ListJobsRequest\x1a\x1f.takt.admin.v1.ListJobsResponse\x12W\n" +
-	"\fListBacklogs\x12\".takt.admin.v1.ListBacklogsRequest\x1a#.takt.admin.v1.ListBacklogsResponse\x12Q\n" +
+	"JobService\x12M\n" +
+	"\x06GetJob\x12\x1c.takt.admin.v1.GetJobRequest\x1a\x1d.takt.admin.v1.GetJobResponse\"\x06ښ&\x02\b\x05\x12[\n" +
+	"\bListJobs\x12\x1e.takt.admin.v1.ListJobsRequest\x1a\x1f.takt.admin.v1.ListJobsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x05\x12g\n" +
+	"\fListBacklogs\x12\".takt.admin.v1.ListBacklogsRequest\x1a#.takt.admin.v1.ListBacklogsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x05\x12Y\n" +
 	"\n" +
-	"CreateJobs\x12 .takt.admin.v1.CreateJobsRequest\x1a!.takt.admin.v1.CreateJobsResponse\x12W\n" +
-	"\fRedactTraces\x12\".takt.admin.v1.RedactTracesRequest\x1a#.takt.admin.v1.RedactTracesResponse\x12c\n" +
-	"\x10RedactAttributes\x12&.takt.admin.v1.RedactAttributesRequest\x1a'.takt.admin.v1.RedactAttributesResponse\x12N\n" +
-	"\tCancelJob\x12\x1f.takt.admin.v1.CancelJobRequest\x1a .takt.admin.v1.CancelJobResponse\x12K\n" +
-	"\bRetryJob\x12\x1e.takt.admin.v1.RetryJobRequest\x1a\x1f.takt.admin.v1.RetryJobResponseB\xab\x01\n" +
+	"CreateJobs\x12 .takt.admin.v1.CreateJobsRequest\x1a!.takt.admin.v1.CreateJobsResponse\"\x06ښ&\x02\x10\x05\x12g\n" +
+	"\fRedactTraces\x12\".takt.admin.v1.RedactTracesRequest\x1a#.takt.admin.v1.RedactTracesResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x05\x12s\n" +
+	"\x10RedactAttributes\x12&.takt.admin.v1.RedactAttributesRequest\x1a'.takt.admin.v1.RedactAttributesResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x05\x12V\n" +
+	"\tCancelJob\x12\x1f.takt.admin.v1.CancelJobRequest\x1a .takt.admin.v1.CancelJobResponse\"\x06ښ&\x02\x10\x05\x12S\n" +
+	"\bRetryJob\x12\x1e.takt.admin.v1.RetryJobRequest\x1a\x1f.takt.admin.v1.RetryJobResponse\"\x06ښ&\x02\x10\x05B\xab\x01\n" +
 	"\x11com.takt.admin.v1B\tJobsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1667,6 +1671,7 @@ func file_takt_admin_v1_jobs_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

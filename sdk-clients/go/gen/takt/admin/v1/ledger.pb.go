@@ -4520,7 +4520,7 @@ var File_takt_admin_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\n" +
-	"\x1atakt/admin/v1/ledger.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a&takt/control/log/v1/billing_unit.proto\x1a takt/control/log/v1/ledger.proto\"\xff\x01\n" +
+	"\x1atakt/admin/v1/ledger.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a&takt/control/log/v1/billing_unit.proto\x1a takt/control/log/v1/ledger.proto\"\xff\x01\n" +
 	"\aAccount\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bpostings\x18\x02 \x01(\x04R\bpostings\x12\x12\n" +
@@ -4866,41 +4866,61 @@ const file_takt_admin_v1_ledger_proto_rawDesc = "" +
 	"\x18INVOICE_LINE_KIND_CREDIT\x10\x03\x12 \n" +
 	"\x1cINVOICE_LINE_KIND_COMMITMENT\x10\x04\x12\x19\n" +
 	"\x15INVOICE_LINE_KIND_TAX\x10\x05\x12\x1e\n" +
-	"\x1aINVOICE_LINE_KIND_PURCHASE\x10\x062\xd7\x05\n" +
-	"\rLedgerService\x12W\n" +
-	"\fListAccounts\x12\".takt.admin.v1.ListAccountsRequest\x1a#.takt.admin.v1.ListAccountsResponse\x12Q\n" +
+	"\x1aINVOICE_LINE_KIND_PURCHASE\x10\x062\xc7\x06\n" +
+	"\rLedgerService\x12_\n" +
+	"\fListAccounts\x12\".takt.admin.v1.ListAccountsRequest\x1a#.takt.admin.v1.ListAccountsResponse\"\x06ښ&\x02\b\x06\x12a\n" +
 	"\n" +
-	"GetAccount\x12 .takt.admin.v1.GetAccountRequest\x1a!.takt.admin.v1.GetAccountResponse\x12K\n" +
-	"\bGetUsage\x12\x1e.takt.admin.v1.GetUsageRequest\x1a\x1f.takt.admin.v1.GetUsageResponse\x12W\n" +
-	"\fListPostings\x12\".takt.admin.v1.ListPostingsRequest\x1a#.takt.admin.v1.ListPostingsResponse\x12T\n" +
-	"\vClosePeriod\x12!.takt.admin.v1.ClosePeriodRequest\x1a\".takt.admin.v1.ClosePeriodResponse\x12]\n" +
-	"\x0ePostAdjustment\x12$.takt.admin.v1.PostAdjustmentRequest\x1a%.takt.admin.v1.PostAdjustmentResponse\x12W\n" +
-	"\fCorrectEntry\x12\".takt.admin.v1.CorrectEntryRequest\x1a#.takt.admin.v1.CorrectEntryResponse\x12f\n" +
-	"\x11RetireUsageSource\x12'.takt.admin.v1.RetireUsageSourceRequest\x1a(.takt.admin.v1.RetireUsageSourceResponse2\xa2\x0e\n" +
-	"\x0eBillingService\x12Z\n" +
-	"\rListRateCards\x12#.takt.admin.v1.ListRateCardsRequest\x1a$.takt.admin.v1.ListRateCardsResponse\x12T\n" +
-	"\vGetRateCard\x12!.takt.admin.v1.GetRateCardRequest\x1a\".takt.admin.v1.GetRateCardResponse\x12]\n" +
-	"\x0eCreateRateCard\x12$.takt.admin.v1.CreateRateCardRequest\x1a%.takt.admin.v1.CreateRateCardResponse\x12]\n" +
-	"\x0eUpdateRateCard\x12$.takt.admin.v1.UpdateRateCardRequest\x1a%.takt.admin.v1.UpdateRateCardResponse\x12]\n" +
-	"\x0eDeleteRateCard\x12$.takt.admin.v1.DeleteRateCardRequest\x1a%.takt.admin.v1.DeleteRateCardResponse\x12K\n" +
-	"\bSetTerms\x12\x1e.takt.admin.v1.SetTermsRequest\x1a\x1f.takt.admin.v1.SetTermsResponse\x12T\n" +
-	"\vGrantCredit\x12!.takt.admin.v1.GrantCreditRequest\x1a\".takt.admin.v1.GrantCreditResponse\x12T\n" +
-	"\vListCredits\x12!.takt.admin.v1.ListCreditsRequest\x1a\".takt.admin.v1.ListCreditsResponse\x12Q\n" +
+	"GetAccount\x12 .takt.admin.v1.GetAccountRequest\x1a!.takt.admin.v1.GetAccountResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12[\n" +
+	"\bGetUsage\x12\x1e.takt.admin.v1.GetUsageRequest\x1a\x1f.takt.admin.v1.GetUsageResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12g\n" +
+	"\fListPostings\x12\".takt.admin.v1.ListPostingsRequest\x1a#.takt.admin.v1.ListPostingsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12d\n" +
+	"\vClosePeriod\x12!.takt.admin.v1.ClosePeriodRequest\x1a\".takt.admin.v1.ClosePeriodResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12m\n" +
+	"\x0ePostAdjustment\x12$.takt.admin.v1.PostAdjustmentRequest\x1a%.takt.admin.v1.PostAdjustmentResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12g\n" +
+	"\fCorrectEntry\x12\".takt.admin.v1.CorrectEntryRequest\x1a#.takt.admin.v1.CorrectEntryResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12n\n" +
+	"\x11RetireUsageSource\x12'.takt.admin.v1.RetireUsageSourceRequest\x1a(.takt.admin.v1.RetireUsageSourceResponse\"\x06ښ&\x02\x10\x062\xc0\x10\n" +
+	"\x0eBillingService\x12b\n" +
+	"\rListRateCards\x12#.takt.admin.v1.ListRateCardsRequest\x1a$.takt.admin.v1.ListRateCardsResponse\"\x06ښ&\x02\b\x06\x12\\\n" +
+	"\vGetRateCard\x12!.takt.admin.v1.GetRateCardRequest\x1a\".takt.admin.v1.GetRateCardResponse\"\x06ښ&\x02\b\x06\x12e\n" +
+	"\x0eCreateRateCard\x12$.takt.admin.v1.CreateRateCardRequest\x1a%.takt.admin.v1.CreateRateCardResponse\"\x06ښ&\x02\x10\x06\x12e\n" +
+	"\x0eUpdateRateCard\x12$.takt.admin.v1.UpdateRateCardRequest\x1a%.takt.admin.v1.UpdateRateCardResponse\"\x06ښ&\x02\x10\x06\x12e\n" +
+	"\x0eDeleteRateCard\x12$.takt.admin.v1.DeleteRateCardRequest\x1a%.takt.admin.v1.DeleteRateCardResponse\"\x06ښ&\x02\x10\x06\x12[\n" +
+	"\bSetTerms\x12\x1e.takt.admin.v1.SetTermsRequest\x1a\x1f.takt.admin.v1.SetTermsResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12d\n" +
+	"\vGrantCredit\x12!.takt.admin.v1.GrantCreditRequest\x1a\".takt.admin.v1.GrantCreditResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12d\n" +
+	"\vListCredits\x12!.takt.admin.v1.ListCreditsRequest\x1a\".takt.admin.v1.ListCreditsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12a\n" +
 	"\n" +
-	"VoidCredit\x12 .takt.admin.v1.VoidCreditRequest\x1a!.takt.admin.v1.VoidCreditResponse\x12c\n" +
-	"\x10CreateCommitment\x12&.takt.admin.v1.CreateCommitmentRequest\x1a'.takt.admin.v1.CreateCommitmentResponse\x12]\n" +
-	"\x0eVoidCommitment\x12$.takt.admin.v1.VoidCommitmentRequest\x1a%.takt.admin.v1.VoidCommitmentResponse\x12`\n" +
-	"\x0fListCommitments\x12%.takt.admin.v1.ListCommitmentsRequest\x1a&.takt.admin.v1.ListCommitmentsResponse\x12W\n" +
-	"\fListInvoices\x12\".takt.admin.v1.ListInvoicesRequest\x1a#.takt.admin.v1.ListInvoicesResponse\x12Q\n" +
+	"VoidCredit\x12 .takt.admin.v1.VoidCreditRequest\x1a!.takt.admin.v1.VoidCreditResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12s\n" +
+	"\x10CreateCommitment\x12&.takt.admin.v1.CreateCommitmentRequest\x1a'.takt.admin.v1.CreateCommitmentResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12m\n" +
+	"\x0eVoidCommitment\x12$.takt.admin.v1.VoidCommitmentRequest\x1a%.takt.admin.v1.VoidCommitmentResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12p\n" +
+	"\x0fListCommitments\x12%.takt.admin.v1.ListCommitmentsRequest\x1a&.takt.admin.v1.ListCommitmentsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12g\n" +
+	"\fListInvoices\x12\".takt.admin.v1.ListInvoicesRequest\x1a#.takt.admin.v1.ListInvoicesResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12a\n" +
 	"\n" +
-	"GetInvoice\x12 .takt.admin.v1.GetInvoiceRequest\x1a!.takt.admin.v1.GetInvoiceResponse\x12]\n" +
-	"\x0ePreviewInvoice\x12$.takt.admin.v1.PreviewInvoiceRequest\x1a%.takt.admin.v1.PreviewInvoiceResponse\x12W\n" +
-	"\fDraftInvoice\x12\".takt.admin.v1.DraftInvoiceRequest\x1a#.takt.admin.v1.DraftInvoiceResponse\x12`\n" +
-	"\x0fFinaliseInvoice\x12%.takt.admin.v1.FinaliseInvoiceRequest\x1a&.takt.admin.v1.FinaliseInvoiceResponse\x12Q\n" +
+	"GetInvoice\x12 .takt.admin.v1.GetInvoiceRequest\x1a!.takt.admin.v1.GetInvoiceResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12s\n" +
+	"\x0ePreviewInvoice\x12$.takt.admin.v1.PreviewInvoiceRequest\x1a%.takt.admin.v1.PreviewInvoiceResponse\"\x14ښ&\x10*\x06tenant:\x04card\b\x06\x12g\n" +
+	"\fDraftInvoice\x12\".takt.admin.v1.DraftInvoiceRequest\x1a#.takt.admin.v1.DraftInvoiceResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12p\n" +
+	"\x0fFinaliseInvoice\x12%.takt.admin.v1.FinaliseInvoiceRequest\x1a&.takt.admin.v1.FinaliseInvoiceResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12a\n" +
 	"\n" +
-	"PayInvoice\x12 .takt.admin.v1.PayInvoiceRequest\x1a!.takt.admin.v1.PayInvoiceResponse\x12`\n" +
-	"\x0fWriteOffInvoice\x12%.takt.admin.v1.WriteOffInvoiceRequest\x1a&.takt.admin.v1.WriteOffInvoiceResponse\x12T\n" +
-	"\vVoidInvoice\x12!.takt.admin.v1.VoidInvoiceRequest\x1a\".takt.admin.v1.VoidInvoiceResponseB\xad\x01\n" +
+	"PayInvoice\x12 .takt.admin.v1.PayInvoiceRequest\x1a!.takt.admin.v1.PayInvoiceResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12p\n" +
+	"\x0fWriteOffInvoice\x12%.takt.admin.v1.WriteOffInvoiceRequest\x1a&.takt.admin.v1.WriteOffInvoiceResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06\x12d\n" +
+	"\vVoidInvoice\x12!.takt.admin.v1.VoidInvoiceRequest\x1a\".takt.admin.v1.VoidInvoiceResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x06B\xad\x01\n" +
 	"\x11com.takt.admin.v1B\vLedgerProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -5156,6 +5176,7 @@ func file_takt_admin_v1_ledger_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_ledger_proto_msgTypes[8].OneofWrappers = []any{}
 	file_takt_admin_v1_ledger_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}

@@ -908,7 +908,7 @@ var File_takt_admin_v1_licences_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_licences_proto_rawDesc = "" +
 	"\n" +
-	"\x1ctakt/admin/v1/licences.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/control/log/v1/licences.proto\"\x8c\x02\n" +
+	"\x1ctakt/admin/v1/licences.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\"takt/control/log/v1/licences.proto\"\x8c\x02\n" +
 	"\aLicence\x12\x18\n" +
 	"\alicence\x18\x01 \x01(\tR\alicence\x12:\n" +
 	"\x06claims\x18\x02 \x01(\v2\".takt.control.log.v1.LicenceClaimsR\x06claims\x12\x18\n" +
@@ -969,16 +969,16 @@ const file_takt_admin_v1_licences_proto_rawDesc = "" +
 	"\x13LICENCE_STATE_VALID\x10\x02\x12\x1a\n" +
 	"\x16LICENCE_STATE_EXPIRING\x10\x03\x12\x17\n" +
 	"\x13LICENCE_STATE_GRACE\x10\x04\x12\x1a\n" +
-	"\x16LICENCE_STATE_DEGRADED\x10\x052\xaf\x04\n" +
-	"\x0eLicenceService\x12W\n" +
-	"\fListLicences\x12\".takt.admin.v1.ListLicencesRequest\x1a#.takt.admin.v1.ListLicencesResponse\x12Q\n" +
+	"\x16LICENCE_STATE_DEGRADED\x10\x052\xdf\x04\n" +
+	"\x0eLicenceService\x12_\n" +
+	"\fListLicences\x12\".takt.admin.v1.ListLicencesRequest\x1a#.takt.admin.v1.ListLicencesResponse\"\x06ښ&\x02\b\a\x12Y\n" +
 	"\n" +
-	"GetLicence\x12 .takt.admin.v1.GetLicenceRequest\x1a!.takt.admin.v1.GetLicenceResponse\x12Q\n" +
+	"GetLicence\x12 .takt.admin.v1.GetLicenceRequest\x1a!.takt.admin.v1.GetLicenceResponse\"\x06ښ&\x02\b\a\x12Y\n" +
 	"\n" +
-	"AddLicence\x12 .takt.admin.v1.AddLicenceRequest\x1a!.takt.admin.v1.AddLicenceResponse\x12Z\n" +
-	"\rRemoveLicence\x12#.takt.admin.v1.RemoveLicenceRequest\x1a$.takt.admin.v1.RemoveLicenceResponse\x12]\n" +
-	"\x0eAddRevocations\x12$.takt.admin.v1.AddRevocationsRequest\x1a%.takt.admin.v1.AddRevocationsResponse\x12c\n" +
-	"\x10GetLicenceStatus\x12&.takt.admin.v1.GetLicenceStatusRequest\x1a'.takt.admin.v1.GetLicenceStatusResponseB\xaf\x01\n" +
+	"AddLicence\x12 .takt.admin.v1.AddLicenceRequest\x1a!.takt.admin.v1.AddLicenceResponse\"\x06ښ&\x02\x10\a\x12b\n" +
+	"\rRemoveLicence\x12#.takt.admin.v1.RemoveLicenceRequest\x1a$.takt.admin.v1.RemoveLicenceResponse\"\x06ښ&\x02\x10\a\x12e\n" +
+	"\x0eAddRevocations\x12$.takt.admin.v1.AddRevocationsRequest\x1a%.takt.admin.v1.AddRevocationsResponse\"\x06ښ&\x02\x10\a\x12k\n" +
+	"\x10GetLicenceStatus\x12&.takt.admin.v1.GetLicenceStatusRequest\x1a'.takt.admin.v1.GetLicenceStatusResponse\"\x06ښ&\x02\b\aB\xaf\x01\n" +
 	"\x11com.takt.admin.v1B\rLicencesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1058,6 +1058,7 @@ func file_takt_admin_v1_licences_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -554,7 +554,7 @@ var File_takt_admin_v1_log_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x17takt/admin/v1/log.proto\x12\rtakt.admin.v1\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x9e\x01\n" +
+	"\x17takt/admin/v1/log.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x9e\x01\n" +
 	"\x0eShowLogRequest\x12%\n" +
 	"\x0eafter_revision\x18\x01 \x01(\x04R\rafterRevision\x125\n" +
 	"\tresources\x18\x02 \x03(\x0e2\x17.takt.admin.v1.ResourceR\tresources\x12\x16\n" +
@@ -589,13 +589,16 @@ const file_takt_admin_v1_log_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\v2\x12.takt.admin.v1.RowR\x05after\"\x0f\n" +
 	"\rBackupRequest\"&\n" +
 	"\x0eBackupResponse\x12\x14\n" +
-	"\x05piece\x18\x01 \x01(\fR\x05piece2\xa1\x02\n" +
+	"\x05piece\x18\x01 \x01(\fR\x05piece2\xdd\x02\n" +
 	"\n" +
-	"LogService\x12J\n" +
-	"\aShowLog\x12\x1d.takt.admin.v1.ShowLogRequest\x1a\x1e.takt.admin.v1.ShowLogResponse0\x01\x12;\n" +
-	"\x02At\x12\x18.takt.admin.v1.AtRequest\x1a\x19.takt.admin.v1.AtResponse0\x01\x12A\n" +
-	"\x04Diff\x12\x1a.takt.admin.v1.DiffRequest\x1a\x1b.takt.admin.v1.DiffResponse0\x01\x12G\n" +
-	"\x06Backup\x12\x1c.takt.admin.v1.BackupRequest\x1a\x1d.takt.admin.v1.BackupResponse0\x01B\xaa\x01\n" +
+	"LogService\x12^\n" +
+	"\aShowLog\x12\x1d.takt.admin.v1.ShowLogRequest\x1a\x1e.takt.admin.v1.ShowLogResponse\"\x12ښ&\n" +
+	"*\x06tenant\b\x02\xe8\x9a&\x010\x01\x12K\n" +
+	"\x02At\x12\x18.takt.admin.v1.AtRequest\x1a\x19.takt.admin.v1.AtResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\f0\x01\x12Q\n" +
+	"\x04Diff\x12\x1a.takt.admin.v1.DiffRequest\x1a\x1b.takt.admin.v1.DiffResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\f0\x01\x12O\n" +
+	"\x06Backup\x12\x1c.takt.admin.v1.BackupRequest\x1a\x1d.takt.admin.v1.BackupResponse\"\x06ښ&\x02\x10\b0\x01B\xaa\x01\n" +
 	"\x11com.takt.admin.v1B\bLogProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -657,6 +660,7 @@ func file_takt_admin_v1_log_proto_init() {
 	if File_takt_admin_v1_log_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_resources_proto_init()
 	file_takt_admin_v1_subjects_proto_init()
 	type x struct{}

@@ -959,7 +959,7 @@ var File_takt_admin_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_nodes_proto_rawDesc = "" +
 	"\n" +
-	"\x19takt/admin/v1/nodes.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\xb8\x02\n" +
+	"\x19takt/admin/v1/nodes.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\"\xb8\x02\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12.\n" +
@@ -1025,17 +1025,17 @@ const file_takt_admin_v1_nodes_proto_rawDesc = "" +
 	"\x11NODE_STATE_JOINED\x10\x01\x12\x17\n" +
 	"\x13NODE_STATE_DRAINING\x10\x02\x12\x13\n" +
 	"\x0fNODE_STATE_LEFT\x10\x03\x12\x13\n" +
-	"\x0fNODE_STATE_LOST\x10\x042\xf0\x03\n" +
-	"\vNodeService\x12H\n" +
-	"\aGetNode\x12\x1d.takt.admin.v1.GetNodeRequest\x1a\x1e.takt.admin.v1.GetNodeResponse\x12N\n" +
-	"\tListNodes\x12\x1f.takt.admin.v1.ListNodesRequest\x1a .takt.admin.v1.ListNodesResponse\x12N\n" +
-	"\tDrainNode\x12\x1f.takt.admin.v1.DrainNodeRequest\x1a .takt.admin.v1.DrainNodeResponse\x12Q\n" +
+	"\x0fNODE_STATE_LOST\x10\x042\xa0\x04\n" +
+	"\vNodeService\x12P\n" +
+	"\aGetNode\x12\x1d.takt.admin.v1.GetNodeRequest\x1a\x1e.takt.admin.v1.GetNodeResponse\"\x06ښ&\x02\b\t\x12V\n" +
+	"\tListNodes\x12\x1f.takt.admin.v1.ListNodesRequest\x1a .takt.admin.v1.ListNodesResponse\"\x06ښ&\x02\b\t\x12V\n" +
+	"\tDrainNode\x12\x1f.takt.admin.v1.DrainNodeRequest\x1a .takt.admin.v1.DrainNodeResponse\"\x06ښ&\x02\x10\t\x12Y\n" +
 	"\n" +
-	"ResumeNode\x12 .takt.admin.v1.ResumeNodeRequest\x1a!.takt.admin.v1.ResumeNodeResponse\x12Q\n" +
+	"ResumeNode\x12 .takt.admin.v1.ResumeNodeRequest\x1a!.takt.admin.v1.ResumeNodeResponse\"\x06ښ&\x02\x10\t\x12Y\n" +
 	"\n" +
-	"ForgetNode\x12 .takt.admin.v1.ForgetNodeRequest\x1a!.takt.admin.v1.ForgetNodeResponse\x12Q\n" +
+	"ForgetNode\x12 .takt.admin.v1.ForgetNodeRequest\x1a!.takt.admin.v1.ForgetNodeResponse\"\x06ښ&\x02\x10\t\x12Y\n" +
 	"\n" +
-	"ListLeases\x12 .takt.admin.v1.ListLeasesRequest\x1a!.takt.admin.v1.ListLeasesResponseB\xac\x01\n" +
+	"ListLeases\x12 .takt.admin.v1.ListLeasesRequest\x1a!.takt.admin.v1.ListLeasesResponse\"\x06ښ&\x02\b\tB\xac\x01\n" +
 	"\x11com.takt.admin.v1B\n" +
 	"NodesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
@@ -1111,6 +1111,7 @@ func file_takt_admin_v1_nodes_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

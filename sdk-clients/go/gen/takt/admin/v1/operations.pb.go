@@ -582,7 +582,7 @@ var File_takt_admin_v1_operations_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_operations_proto_rawDesc = "" +
 	"\n" +
-	"\x1etakt/admin/v1/operations.proto\x12\rtakt.admin.v1\"\xa2\x02\n" +
+	"\x1etakt/admin/v1/operations.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\xa2\x02\n" +
 	"\tOperation\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x120\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1c.takt.admin.v1.OperationKindR\x04kind\x123\n" +
@@ -625,11 +625,12 @@ const file_takt_admin_v1_operations_proto_rawDesc = "" +
 	"\x17OPERATION_STATE_RUNNING\x10\x01\x12\x18\n" +
 	"\x14OPERATION_STATE_DONE\x10\x02\x12\x1a\n" +
 	"\x16OPERATION_STATE_FAILED\x10\x03\x12\x1d\n" +
-	"\x19OPERATION_STATE_CANCELLED\x10\x042\xa6\x02\n" +
-	"\x10OperationService\x12W\n" +
-	"\fGetOperation\x12\".takt.admin.v1.GetOperationRequest\x1a#.takt.admin.v1.GetOperationResponse\x12]\n" +
-	"\x0eListOperations\x12$.takt.admin.v1.ListOperationsRequest\x1a%.takt.admin.v1.ListOperationsResponse\x12Z\n" +
-	"\rWaitOperation\x12#.takt.admin.v1.WaitOperationRequest\x1a$.takt.admin.v1.WaitOperationResponseB\xb1\x01\n" +
+	"\x19OPERATION_STATE_CANCELLED\x10\x042\xc6\x02\n" +
+	"\x10OperationService\x12_\n" +
+	"\fGetOperation\x12\".takt.admin.v1.GetOperationRequest\x1a#.takt.admin.v1.GetOperationResponse\"\x06ښ&\x02\b\f\x12m\n" +
+	"\x0eListOperations\x12$.takt.admin.v1.ListOperationsRequest\x1a%.takt.admin.v1.ListOperationsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\f\x12b\n" +
+	"\rWaitOperation\x12#.takt.admin.v1.WaitOperationRequest\x1a$.takt.admin.v1.WaitOperationResponse\"\x06ښ&\x02\b\fB\xb1\x01\n" +
 	"\x11com.takt.admin.v1B\x0fOperationsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -683,6 +684,7 @@ func file_takt_admin_v1_operations_proto_init() {
 	if File_takt_admin_v1_operations_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

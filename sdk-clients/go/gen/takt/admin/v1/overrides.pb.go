@@ -1209,7 +1209,7 @@ var File_takt_admin_v1_overrides_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_overrides_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtakt/admin/v1/overrides.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"w\n" +
+	"\x1dtakt/admin/v1/overrides.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\"w\n" +
 	"\x05Scope\x12\x18\n" +
 	"\x06tenant\x18\x01 \x01(\tH\x00R\x06tenant\x12\x1c\n" +
 	"\bdefaults\x18\x02 \x01(\bH\x00R\bdefaults\x12-\n" +
@@ -1301,14 +1301,21 @@ const file_takt_admin_v1_overrides_proto_rawDesc = "" +
 	"\x18OVERRIDE_SOURCE_BUILT_IN\x10\x01\x12\x1c\n" +
 	"\x18OVERRIDE_SOURCE_DEFAULTS\x10\x02\x12\x1a\n" +
 	"\x16OVERRIDE_SOURCE_TENANT\x10\x03\x12%\n" +
-	"!OVERRIDE_SOURCE_USER_CONFIGURABLE\x10\x042\xf9\x04\n" +
-	"\x10OverridesService\x12W\n" +
-	"\fGetOverrides\x12\".takt.admin.v1.GetOverridesRequest\x1a#.takt.admin.v1.GetOverridesResponse\x12i\n" +
-	"\x12ListOverrideFields\x12(.takt.admin.v1.ListOverrideFieldsRequest\x1a).takt.admin.v1.ListOverrideFieldsResponse\x12`\n" +
-	"\x0fChangeOverrides\x12%.takt.admin.v1.ChangeOverridesRequest\x1a&.takt.admin.v1.ChangeOverridesResponse\x12c\n" +
-	"\x10ReplaceOverrides\x12&.takt.admin.v1.ReplaceOverridesRequest\x1a'.takt.admin.v1.ReplaceOverridesResponse\x12f\n" +
-	"\x11RollbackOverrides\x12'.takt.admin.v1.RollbackOverridesRequest\x1a(.takt.admin.v1.RollbackOverridesResponse\x12r\n" +
-	"\x15PreviewAttributeRules\x12+.takt.admin.v1.PreviewAttributeRulesRequest\x1a,.takt.admin.v1.PreviewAttributeRulesResponseB\xb0\x01\n" +
+	"!OVERRIDE_SOURCE_USER_CONFIGURABLE\x10\x042\xaa\x06\n" +
+	"\x10OverridesService\x12\x86\x01\n" +
+	"\fGetOverrides\x12\".takt.admin.v1.GetOverridesRequest\x1a#.takt.admin.v1.GetOverridesResponse\"-ښ&)*\fscope.tenant2\x17scope.user_configurable\b\n" +
+	"\x12s\n" +
+	"\x12ListOverrideFields\x12(.takt.admin.v1.ListOverrideFieldsRequest\x1a).takt.admin.v1.ListOverrideFieldsResponse\"\bښ&\x04@\x01\b\n" +
+	"\x12\x81\x01\n" +
+	"\x0fChangeOverrides\x12%.takt.admin.v1.ChangeOverridesRequest\x1a&.takt.admin.v1.ChangeOverridesResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\n" +
+	"\x12\x84\x01\n" +
+	"\x10ReplaceOverrides\x12&.takt.admin.v1.ReplaceOverridesRequest\x1a'.takt.admin.v1.ReplaceOverridesResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\n" +
+	"\x12\x87\x01\n" +
+	"\x11RollbackOverrides\x12'.takt.admin.v1.RollbackOverridesRequest\x1a(.takt.admin.v1.RollbackOverridesResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\n" +
+	"\x12\x82\x01\n" +
+	"\x15PreviewAttributeRules\x12+.takt.admin.v1.PreviewAttributeRulesRequest\x1a,.takt.admin.v1.PreviewAttributeRulesResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\n" +
+	"B\xb0\x01\n" +
 	"\x11com.takt.admin.v1B\x0eOverridesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1400,6 +1407,7 @@ func file_takt_admin_v1_overrides_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_overrides_proto_msgTypes[0].OneofWrappers = []any{
 		(*Scope_Tenant)(nil),
 		(*Scope_Defaults)(nil),

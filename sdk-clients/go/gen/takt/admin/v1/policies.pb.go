@@ -2316,7 +2316,7 @@ var File_takt_admin_v1_policies_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_policies_proto_rawDesc = "" +
 	"\n" +
-	"\x1ctakt/admin/v1/policies.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/control/log/v1/policies.proto\"\xbd\x01\n" +
+	"\x1ctakt/admin/v1/policies.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\"takt/control/log/v1/policies.proto\"\xbd\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\rR\x02id\x123\n" +
@@ -2480,20 +2480,32 @@ const file_takt_admin_v1_policies_proto_rawDesc = "" +
 	"\x1dPOLICY_ODDITY_PATTERN_AS_TEXT\x10\b\x12\x1f\n" +
 	"\x1bPOLICY_ODDITY_KEEPS_NOTHING\x10\t\x12!\n" +
 	"\x1dPOLICY_ODDITY_NOT_CARRIED_OUT\x10\n" +
-	"2\x8f\t\n" +
-	"\rPolicyService\x12W\n" +
-	"\fGetPolicySet\x12\".takt.admin.v1.GetPolicySetRequest\x1a#.takt.admin.v1.GetPolicySetResponse\x12c\n" +
-	"\x10ReplacePolicySet\x12&.takt.admin.v1.ReplacePolicySetRequest\x1a'.takt.admin.v1.ReplacePolicySetResponse\x12Z\n" +
-	"\rLintPolicySet\x12#.takt.admin.v1.LintPolicySetRequest\x1a$.takt.admin.v1.LintPolicySetResponse\x12W\n" +
-	"\fListPolicies\x12\".takt.admin.v1.ListPoliciesRequest\x1a#.takt.admin.v1.ListPoliciesResponse\x12N\n" +
-	"\tGetPolicy\x12\x1f.takt.admin.v1.GetPolicyRequest\x1a .takt.admin.v1.GetPolicyResponse\x12W\n" +
-	"\fCreatePolicy\x12\".takt.admin.v1.CreatePolicyRequest\x1a#.takt.admin.v1.CreatePolicyResponse\x12W\n" +
-	"\fUpdatePolicy\x12\".takt.admin.v1.UpdatePolicyRequest\x1a#.takt.admin.v1.UpdatePolicyResponse\x12W\n" +
-	"\fDeletePolicy\x12\".takt.admin.v1.DeletePolicyRequest\x1a#.takt.admin.v1.DeletePolicyResponse\x12`\n" +
-	"\x0fListPolicyTypes\x12%.takt.admin.v1.ListPolicyTypesRequest\x1a&.takt.admin.v1.ListPolicyTypesResponse\x12l\n" +
-	"\x13ListRecommendations\x12).takt.admin.v1.ListRecommendationsRequest\x1a*.takt.admin.v1.ListRecommendationsResponse\x12l\n" +
-	"\x13ApplyRecommendation\x12).takt.admin.v1.ApplyRecommendationRequest\x1a*.takt.admin.v1.ApplyRecommendationResponse\x12r\n" +
-	"\x15DismissRecommendation\x12+.takt.admin.v1.DismissRecommendationRequest\x1a,.takt.admin.v1.DismissRecommendationResponseB\xaf\x01\n" +
+	"2\xca\n" +
+	"\n" +
+	"\rPolicyService\x12g\n" +
+	"\fGetPolicySet\x12\".takt.admin.v1.GetPolicySetRequest\x1a#.takt.admin.v1.GetPolicySetResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x0f\x12s\n" +
+	"\x10ReplacePolicySet\x12&.takt.admin.v1.ReplacePolicySetRequest\x1a'.takt.admin.v1.ReplacePolicySetResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0f\x12j\n" +
+	"\rLintPolicySet\x12#.takt.admin.v1.LintPolicySetRequest\x1a$.takt.admin.v1.LintPolicySetResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x0f\x12g\n" +
+	"\fListPolicies\x12\".takt.admin.v1.ListPoliciesRequest\x1a#.takt.admin.v1.ListPoliciesResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x0f\x12^\n" +
+	"\tGetPolicy\x12\x1f.takt.admin.v1.GetPolicyRequest\x1a .takt.admin.v1.GetPolicyResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x0f\x12g\n" +
+	"\fCreatePolicy\x12\".takt.admin.v1.CreatePolicyRequest\x1a#.takt.admin.v1.CreatePolicyResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0f\x12g\n" +
+	"\fUpdatePolicy\x12\".takt.admin.v1.UpdatePolicyRequest\x1a#.takt.admin.v1.UpdatePolicyResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0f\x12g\n" +
+	"\fDeletePolicy\x12\".takt.admin.v1.DeletePolicyRequest\x1a#.takt.admin.v1.DeletePolicyResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0f\x12j\n" +
+	"\x0fListPolicyTypes\x12%.takt.admin.v1.ListPolicyTypesRequest\x1a&.takt.admin.v1.ListPolicyTypesResponse\"\bښ&\x04@\x01\b\x0f\x12|\n" +
+	"\x13ListRecommendations\x12).takt.admin.v1.ListRecommendationsRequest\x1a*.takt.admin.v1.ListRecommendationsResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x0f\x12|\n" +
+	"\x13ApplyRecommendation\x12).takt.admin.v1.ApplyRecommendationRequest\x1a*.takt.admin.v1.ApplyRecommendationResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0f\x12\x82\x01\n" +
+	"\x15DismissRecommendation\x12+.takt.admin.v1.DismissRecommendationRequest\x1a,.takt.admin.v1.DismissRecommendationResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0fB\xaf\x01\n" +
 	"\x11com.takt.admin.v1B\rPoliciesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -2641,6 +2653,7 @@ func file_takt_admin_v1_policies_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_policies_proto_msgTypes[2].OneofWrappers = []any{}
 	file_takt_admin_v1_policies_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}

@@ -735,7 +735,7 @@ var File_takt_admin_v1_queries_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_queries_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/queries.proto\x12\rtakt.admin.v1\"\xd2\x04\n" +
+	"\x1btakt/admin/v1/queries.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\xd2\x04\n" +
 	"\vQueryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -806,11 +806,13 @@ const file_takt_admin_v1_queries_proto_rawDesc = "" +
 	"\x14QUERY_OUTCOME_FAILED\x10\x05\x12\x1b\n" +
 	"\x17QUERY_OUTCOME_TIMED_OUT\x10\x06\x12\x1b\n" +
 	"\x17QUERY_OUTCOME_CANCELLED\x10\a\x12\x1e\n" +
-	"\x1aQUERY_OUTCOME_DISCONNECTED\x10\b2\xa5\x02\n" +
-	"\fQueryService\x12T\n" +
-	"\vListQueries\x12!.takt.admin.v1.ListQueriesRequest\x1a\".takt.admin.v1.ListQueriesResponse\x12i\n" +
-	"\x12ListRunningQueries\x12(.takt.admin.v1.ListRunningQueriesRequest\x1a).takt.admin.v1.ListRunningQueriesResponse\x12T\n" +
-	"\vCancelQuery\x12!.takt.admin.v1.CancelQueryRequest\x1a\".takt.admin.v1.CancelQueryResponseB\xae\x01\n" +
+	"\x1aQUERY_OUTCOME_DISCONNECTED\x10\b2\xd9\x02\n" +
+	"\fQueryService\x12d\n" +
+	"\vListQueries\x12!.takt.admin.v1.ListQueriesRequest\x1a\".takt.admin.v1.ListQueriesResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\v\x12}\n" +
+	"\x12ListRunningQueries\x12(.takt.admin.v1.ListRunningQueriesRequest\x1a).takt.admin.v1.ListRunningQueriesResponse\"\x12ښ&\x0e*\x06tenant@\x01H\x01\b\v\x12d\n" +
+	"\vCancelQuery\x12!.takt.admin.v1.CancelQueryRequest\x1a\".takt.admin.v1.CancelQueryResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\vB\xae\x01\n" +
 	"\x11com.takt.admin.v1B\fQueriesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -865,6 +867,7 @@ func file_takt_admin_v1_queries_proto_init() {
 	if File_takt_admin_v1_queries_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_queries_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

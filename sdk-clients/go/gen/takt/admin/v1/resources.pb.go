@@ -1304,7 +1304,7 @@ var File_takt_admin_v1_resources_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtakt/admin/v1/resources.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/access.proto\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/admin/v1/decisions.proto\x1a\x18takt/admin/v1/jobs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\x1ctakt/admin/v1/licences.proto\x1a\x19takt/admin/v1/nodes.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x18takt/admin/v1/ring.proto\x1a\x19takt/admin/v1/rules.proto\x1a\x1ctakt/admin/v1/subjects.proto\x1a\x1btakt/admin/v1/tenants.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xc7\t\n" +
+	"\x1dtakt/admin/v1/resources.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/access.proto\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/admin/v1/decisions.proto\x1a\x18takt/admin/v1/jobs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\x1ctakt/admin/v1/licences.proto\x1a\"takt/admin/v1/method_options.proto\x1a\x19takt/admin/v1/nodes.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x18takt/admin/v1/ring.proto\x1a\x19takt/admin/v1/rules.proto\x1a\x1ctakt/admin/v1/subjects.proto\x1a\x1btakt/admin/v1/tenants.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xc7\t\n" +
 	"\x03Row\x12/\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x15.takt.admin.v1.TenantH\x00R\x06tenant\x12=\n" +
 	"\toverrides\x18\x02 \x01(\v2\x1d.takt.admin.v1.OverridesLayerH\x00R\toverrides\x129\n" +
@@ -1405,12 +1405,14 @@ const file_takt_admin_v1_resources_proto_rawDesc = "" +
 	"\x14UNDO_STATUS_POSSIBLE\x10\x01\x12\x18\n" +
 	"\x14UNDO_STATUS_CONFLICT\x10\x02\x12\x1a\n" +
 	"\x16UNDO_STATUS_IMPOSSIBLE\x10\x03\x12\x16\n" +
-	"\x12UNDO_STATUS_UNDONE\x10\x042\x80\x02\n" +
-	"\x0fResourceService\x12D\n" +
-	"\x05Watch\x12\x1b.takt.admin.v1.WatchRequest\x1a\x1c.takt.admin.v1.WatchResponse0\x01\x12T\n" +
-	"\vListHistory\x12!.takt.admin.v1.ListHistoryRequest\x1a\".takt.admin.v1.ListHistoryResponse\x12Q\n" +
+	"\x12UNDO_STATUS_UNDONE\x10\x042\xac\x02\n" +
+	"\x0fResourceService\x12X\n" +
+	"\x05Watch\x12\x1b.takt.admin.v1.WatchRequest\x1a\x1c.takt.admin.v1.WatchResponse\"\x12ښ&\n" +
+	"*\x06tenant\b\f\xe8\x9a&\x010\x01\x12d\n" +
+	"\vListHistory\x12!.takt.admin.v1.ListHistoryRequest\x1a\".takt.admin.v1.ListHistoryResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x02\x12Y\n" +
 	"\n" +
-	"UndoChange\x12 .takt.admin.v1.UndoChangeRequest\x1a!.takt.admin.v1.UndoChangeResponseB\xb0\x01\n" +
+	"UndoChange\x12 .takt.admin.v1.UndoChangeRequest\x1a!.takt.admin.v1.UndoChangeResponse\"\x06ښ&\x02\x10\fB\xb0\x01\n" +
 	"\x11com.takt.admin.v1B\x0eResourcesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1530,6 +1532,7 @@ func file_takt_admin_v1_resources_proto_init() {
 	file_takt_admin_v1_jobs_proto_init()
 	file_takt_admin_v1_ledger_proto_init()
 	file_takt_admin_v1_licences_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_nodes_proto_init()
 	file_takt_admin_v1_policies_proto_init()
 	file_takt_admin_v1_ring_proto_init()

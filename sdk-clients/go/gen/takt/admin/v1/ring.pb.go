@@ -2326,7 +2326,7 @@ var File_takt_admin_v1_ring_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_ring_proto_rawDesc = "" +
 	"\n" +
-	"\x18takt/admin/v1/ring.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xe1\x01\n" +
+	"\x18takt/admin/v1/ring.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xe1\x01\n" +
 	"\x04Ring\x12.\n" +
 	"\x04ring\x18\x01 \x01(\x0e2\x1a.takt.admin.v1.RingPurposeR\x04ring\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.takt.admin.v1.RingSpecR\x04spec\x12\x18\n" +
@@ -2488,24 +2488,25 @@ const file_takt_admin_v1_ring_proto_rawDesc = "" +
 	"\x1bPARTITION_STATE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17PARTITION_STATE_PENDING\x10\x01\x12\x1a\n" +
 	"\x16PARTITION_STATE_ACTIVE\x10\x02\x12\x1c\n" +
-	"\x18PARTITION_STATE_INACTIVE\x10\x032\x8c\v\n" +
-	"\vRingService\x12H\n" +
-	"\aGetRing\x12\x1d.takt.admin.v1.GetRingRequest\x1a\x1e.takt.admin.v1.GetRingResponse\x12N\n" +
-	"\tListRings\x12\x1f.takt.admin.v1.ListRingsRequest\x1a .takt.admin.v1.ListRingsResponse\x12Q\n" +
+	"\x18PARTITION_STATE_INACTIVE\x10\x032\x8c\f\n" +
+	"\vRingService\x12P\n" +
+	"\aGetRing\x12\x1d.takt.admin.v1.GetRingRequest\x1a\x1e.takt.admin.v1.GetRingResponse\"\x06ښ&\x02\b\r\x12V\n" +
+	"\tListRings\x12\x1f.takt.admin.v1.ListRingsRequest\x1a .takt.admin.v1.ListRingsResponse\"\x06ښ&\x02\b\r\x12Y\n" +
 	"\n" +
-	"UpdateRing\x12 .takt.admin.v1.UpdateRingRequest\x1a!.takt.admin.v1.UpdateRingResponse\x12W\n" +
-	"\fGetPartition\x12\".takt.admin.v1.GetPartitionRequest\x1a#.takt.admin.v1.GetPartitionResponse\x12]\n" +
-	"\x0eListPartitions\x12$.takt.admin.v1.ListPartitionsRequest\x1a%.takt.admin.v1.ListPartitionsResponse\x12Z\n" +
-	"\rAddPartitions\x12#.takt.admin.v1.AddPartitionsRequest\x1a$.takt.admin.v1.AddPartitionsResponse\x12f\n" +
-	"\x11ActivatePartition\x12'.takt.admin.v1.ActivatePartitionRequest\x1a(.takt.admin.v1.ActivatePartitionResponse\x12l\n" +
-	"\x13DeactivatePartition\x12).takt.admin.v1.DeactivatePartitionRequest\x1a*.takt.admin.v1.DeactivatePartitionResponse\x12`\n" +
-	"\x0fRemovePartition\x12%.takt.admin.v1.RemovePartitionRequest\x1a&.takt.admin.v1.RemovePartitionResponse\x12`\n" +
-	"\x0fAssignPartition\x12%.takt.admin.v1.AssignPartitionRequest\x1a&.takt.admin.v1.AssignPartitionResponse\x12f\n" +
-	"\x11UnassignPartition\x12'.takt.admin.v1.UnassignPartitionRequest\x1a(.takt.admin.v1.UnassignPartitionResponse\x12f\n" +
-	"\x11HandOverPartition\x12'.takt.admin.v1.HandOverPartitionRequest\x1a(.takt.admin.v1.HandOverPartitionResponse\x12]\n" +
-	"\x0eCancelHandover\x12$.takt.admin.v1.CancelHandoverRequest\x1a%.takt.admin.v1.CancelHandoverResponse\x12T\n" +
-	"\vPreviewPlan\x12!.takt.admin.v1.PreviewPlanRequest\x1a\".takt.admin.v1.PreviewPlanResponse\x12]\n" +
-	"\x0eGetTenantShard\x12$.takt.admin.v1.GetTenantShardRequest\x1a%.takt.admin.v1.GetTenantShardResponseB\xab\x01\n" +
+	"UpdateRing\x12 .takt.admin.v1.UpdateRingRequest\x1a!.takt.admin.v1.UpdateRingResponse\"\x06ښ&\x02\x10\r\x12_\n" +
+	"\fGetPartition\x12\".takt.admin.v1.GetPartitionRequest\x1a#.takt.admin.v1.GetPartitionResponse\"\x06ښ&\x02\b\r\x12e\n" +
+	"\x0eListPartitions\x12$.takt.admin.v1.ListPartitionsRequest\x1a%.takt.admin.v1.ListPartitionsResponse\"\x06ښ&\x02\b\r\x12b\n" +
+	"\rAddPartitions\x12#.takt.admin.v1.AddPartitionsRequest\x1a$.takt.admin.v1.AddPartitionsResponse\"\x06ښ&\x02\x10\r\x12n\n" +
+	"\x11ActivatePartition\x12'.takt.admin.v1.ActivatePartitionRequest\x1a(.takt.admin.v1.ActivatePartitionResponse\"\x06ښ&\x02\x10\r\x12t\n" +
+	"\x13DeactivatePartition\x12).takt.admin.v1.DeactivatePartitionRequest\x1a*.takt.admin.v1.DeactivatePartitionResponse\"\x06ښ&\x02\x10\r\x12h\n" +
+	"\x0fRemovePartition\x12%.takt.admin.v1.RemovePartitionRequest\x1a&.takt.admin.v1.RemovePartitionResponse\"\x06ښ&\x02\x10\r\x12h\n" +
+	"\x0fAssignPartition\x12%.takt.admin.v1.AssignPartitionRequest\x1a&.takt.admin.v1.AssignPartitionResponse\"\x06ښ&\x02\x10\r\x12n\n" +
+	"\x11UnassignPartition\x12'.takt.admin.v1.UnassignPartitionRequest\x1a(.takt.admin.v1.UnassignPartitionResponse\"\x06ښ&\x02\x10\r\x12n\n" +
+	"\x11HandOverPartition\x12'.takt.admin.v1.HandOverPartitionRequest\x1a(.takt.admin.v1.HandOverPartitionResponse\"\x06ښ&\x02\x10\r\x12e\n" +
+	"\x0eCancelHandover\x12$.takt.admin.v1.CancelHandoverRequest\x1a%.takt.admin.v1.CancelHandoverResponse\"\x06ښ&\x02\x10\r\x12\\\n" +
+	"\vPreviewPlan\x12!.takt.admin.v1.PreviewPlanRequest\x1a\".takt.admin.v1.PreviewPlanResponse\"\x06ښ&\x02\b\r\x12m\n" +
+	"\x0eGetTenantShard\x12$.takt.admin.v1.GetTenantShardRequest\x1a%.takt.admin.v1.GetTenantShardResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\rB\xab\x01\n" +
 	"\x11com.takt.admin.v1B\tRingProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -2663,6 +2664,7 @@ func file_takt_admin_v1_ring_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_ring_proto_msgTypes[1].OneofWrappers = []any{}
 	file_takt_admin_v1_ring_proto_msgTypes[15].OneofWrappers = []any{
 		(*AddPartitionsRequest_Number)(nil),

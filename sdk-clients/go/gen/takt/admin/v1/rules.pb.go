@@ -1921,7 +1921,7 @@ var File_takt_admin_v1_rules_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_rules_proto_rawDesc = "" +
 	"\n" +
-	"\x19takt/admin/v1/rules.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/admin/v1/overrides.proto\"\x90\x01\n" +
+	"\x19takt/admin/v1/rules.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\x1dtakt/admin/v1/overrides.proto\"\x90\x01\n" +
 	"\tRuleGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2051,24 +2051,33 @@ const file_takt_admin_v1_rules_proto_rawDesc = "" +
 	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"R\n" +
 	"\x1eAcknowledgeGainedRulesResponse\x120\n" +
-	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome2\xd8\x04\n" +
-	"\x10RuleGroupService\x12]\n" +
-	"\x0eListRuleGroups\x12$.takt.admin.v1.ListRuleGroupsRequest\x1a%.takt.admin.v1.ListRuleGroupsResponse\x12W\n" +
-	"\fGetRuleGroup\x12\".takt.admin.v1.GetRuleGroupRequest\x1a#.takt.admin.v1.GetRuleGroupResponse\x12`\n" +
-	"\x0fCreateRuleGroup\x12%.takt.admin.v1.CreateRuleGroupRequest\x1a&.takt.admin.v1.CreateRuleGroupResponse\x12`\n" +
-	"\x0fUpdateRuleGroup\x12%.takt.admin.v1.UpdateRuleGroupRequest\x1a&.takt.admin.v1.UpdateRuleGroupResponse\x12`\n" +
-	"\x0fDeleteRuleGroup\x12%.takt.admin.v1.DeleteRuleGroupRequest\x1a&.takt.admin.v1.DeleteRuleGroupResponse\x12f\n" +
-	"\x11ReplaceRuleGroups\x12'.takt.admin.v1.ReplaceRuleGroupsRequest\x1a(.takt.admin.v1.ReplaceRuleGroupsResponse2\xdf\a\n" +
-	"\x14AttributeRuleService\x12i\n" +
-	"\x12ListAttributeRules\x12(.takt.admin.v1.ListAttributeRulesRequest\x1a).takt.admin.v1.ListAttributeRulesResponse\x12c\n" +
-	"\x10GetAttributeRule\x12&.takt.admin.v1.GetAttributeRuleRequest\x1a'.takt.admin.v1.GetAttributeRuleResponse\x12l\n" +
-	"\x13CreateAttributeRule\x12).takt.admin.v1.CreateAttributeRuleRequest\x1a*.takt.admin.v1.CreateAttributeRuleResponse\x12l\n" +
-	"\x13UpdateAttributeRule\x12).takt.admin.v1.UpdateAttributeRuleRequest\x1a*.takt.admin.v1.UpdateAttributeRuleResponse\x12l\n" +
-	"\x13DeleteAttributeRule\x12).takt.admin.v1.DeleteAttributeRuleRequest\x1a*.takt.admin.v1.DeleteAttributeRuleResponse\x12r\n" +
-	"\x15ReplaceAttributeRules\x12+.takt.admin.v1.ReplaceAttributeRulesRequest\x1a,.takt.admin.v1.ReplaceAttributeRulesResponse\x12`\n" +
-	"\x0fCreateExemption\x12%.takt.admin.v1.CreateExemptionRequest\x1a&.takt.admin.v1.CreateExemptionResponse\x12`\n" +
-	"\x0fDeleteExemption\x12%.takt.admin.v1.DeleteExemptionRequest\x1a&.takt.admin.v1.DeleteExemptionResponse\x12u\n" +
-	"\x16AcknowledgeGainedRules\x12,.takt.admin.v1.AcknowledgeGainedRulesRequest\x1a-.takt.admin.v1.AcknowledgeGainedRulesResponseB\xac\x01\n" +
+	"\aoutcome\x18\x01 \x01(\v2\x16.takt.admin.v1.OutcomeR\aoutcome2\xc0\x06\n" +
+	"\x10RuleGroupService\x12\x8c\x01\n" +
+	"\x0eListRuleGroups\x12$.takt.admin.v1.ListRuleGroupsRequest\x1a%.takt.admin.v1.ListRuleGroupsResponse\"-ښ&)*\fscope.tenant2\x17scope.user_configurable\b\x0e\x12\x86\x01\n" +
+	"\fGetRuleGroup\x12\".takt.admin.v1.GetRuleGroupRequest\x1a#.takt.admin.v1.GetRuleGroupResponse\"-ښ&)*\fscope.tenant2\x17scope.user_configurable\b\x0e\x12\x81\x01\n" +
+	"\x0fCreateRuleGroup\x12%.takt.admin.v1.CreateRuleGroupRequest\x1a&.takt.admin.v1.CreateRuleGroupResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\x0e\x12\x81\x01\n" +
+	"\x0fUpdateRuleGroup\x12%.takt.admin.v1.UpdateRuleGroupRequest\x1a&.takt.admin.v1.UpdateRuleGroupResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\x0e\x12\x81\x01\n" +
+	"\x0fDeleteRuleGroup\x12%.takt.admin.v1.DeleteRuleGroupRequest\x1a&.takt.admin.v1.DeleteRuleGroupResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\x0e\x12\x87\x01\n" +
+	"\x11ReplaceRuleGroups\x12'.takt.admin.v1.ReplaceRuleGroupsRequest\x1a(.takt.admin.v1.ReplaceRuleGroupsResponse\"\x1fښ&\x1b*\x17scope.user_configurable\x10\x0e2\xc3\b\n" +
+	"\x14AttributeRuleService\x12\x7f\n" +
+	"\x12ListAttributeRules\x12(.takt.admin.v1.ListAttributeRulesRequest\x1a).takt.admin.v1.ListAttributeRulesResponse\"\x14ښ&\x10*\fscope.tenant\b\n" +
+	"\x12y\n" +
+	"\x10GetAttributeRule\x12&.takt.admin.v1.GetAttributeRuleRequest\x1a'.takt.admin.v1.GetAttributeRuleResponse\"\x14ښ&\x10*\fscope.tenant\b\n" +
+	"\x12t\n" +
+	"\x13CreateAttributeRule\x12).takt.admin.v1.CreateAttributeRuleRequest\x1a*.takt.admin.v1.CreateAttributeRuleResponse\"\x06ښ&\x02\x10\n" +
+	"\x12t\n" +
+	"\x13UpdateAttributeRule\x12).takt.admin.v1.UpdateAttributeRuleRequest\x1a*.takt.admin.v1.UpdateAttributeRuleResponse\"\x06ښ&\x02\x10\n" +
+	"\x12t\n" +
+	"\x13DeleteAttributeRule\x12).takt.admin.v1.DeleteAttributeRuleRequest\x1a*.takt.admin.v1.DeleteAttributeRuleResponse\"\x06ښ&\x02\x10\n" +
+	"\x12z\n" +
+	"\x15ReplaceAttributeRules\x12+.takt.admin.v1.ReplaceAttributeRulesRequest\x1a,.takt.admin.v1.ReplaceAttributeRulesResponse\"\x06ښ&\x02\x10\n" +
+	"\x12h\n" +
+	"\x0fCreateExemption\x12%.takt.admin.v1.CreateExemptionRequest\x1a&.takt.admin.v1.CreateExemptionResponse\"\x06ښ&\x02\x10\n" +
+	"\x12h\n" +
+	"\x0fDeleteExemption\x12%.takt.admin.v1.DeleteExemptionRequest\x1a&.takt.admin.v1.DeleteExemptionResponse\"\x06ښ&\x02\x10\n" +
+	"\x12}\n" +
+	"\x16AcknowledgeGainedRules\x12,.takt.admin.v1.AcknowledgeGainedRulesRequest\x1a-.takt.admin.v1.AcknowledgeGainedRulesResponse\"\x06ښ&\x02\x10\n" +
+	"B\xac\x01\n" +
 	"\x11com.takt.admin.v1B\n" +
 	"RulesProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
@@ -2222,6 +2231,7 @@ func file_takt_admin_v1_rules_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_overrides_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -469,7 +469,7 @@ var File_takt_admin_v1_session_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/session.proto\x12\rtakt.admin.v1\"\x0f\n" +
+	"\x1btakt/admin/v1/session.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\x0f\n" +
 	"\rWhoAmIRequest\"\xdc\x01\n" +
 	"\x0eWhoAmIResponse\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x10\n" +
@@ -496,11 +496,11 @@ const file_takt_admin_v1_session_proto_rawDesc = "" +
 	"\rcode_verifier\x18\x03 \x01(\tR\fcodeVerifier\x12!\n" +
 	"\fredirect_uri\x18\x04 \x01(\tR\vredirectUri\",\n" +
 	"\x14ExchangeCodeResponse\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token2\x86\x02\n" +
-	"\x0eSessionService\x12E\n" +
-	"\x06WhoAmI\x12\x1c.takt.admin.v1.WhoAmIRequest\x1a\x1d.takt.admin.v1.WhoAmIResponse\x12T\n" +
-	"\vListSignIns\x12!.takt.admin.v1.ListSignInsRequest\x1a\".takt.admin.v1.ListSignInsResponse\x12W\n" +
-	"\fExchangeCode\x12\".takt.admin.v1.ExchangeCodeRequest\x1a#.takt.admin.v1.ExchangeCodeResponseB\xae\x01\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token2\x9e\x02\n" +
+	"\x0eSessionService\x12M\n" +
+	"\x06WhoAmI\x12\x1c.takt.admin.v1.WhoAmIRequest\x1a\x1d.takt.admin.v1.WhoAmIResponse\"\x06ښ&\x02 \x02\x12\\\n" +
+	"\vListSignIns\x12!.takt.admin.v1.ListSignInsRequest\x1a\".takt.admin.v1.ListSignInsResponse\"\x06ښ&\x02 \x01\x12_\n" +
+	"\fExchangeCode\x12\".takt.admin.v1.ExchangeCodeRequest\x1a#.takt.admin.v1.ExchangeCodeResponse\"\x06ښ&\x02 \x01B\xae\x01\n" +
 	"\x11com.takt.admin.v1B\fSessionProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -547,6 +547,7 @@ func file_takt_admin_v1_session_proto_init() {
 	if File_takt_admin_v1_session_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_session_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -242,7 +242,7 @@ var File_takt_admin_v1_status_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_status_proto_rawDesc = "" +
 	"\n" +
-	"\x1atakt/admin/v1/status.proto\x12\rtakt.admin.v1\x1a\x1ctakt/admin/v1/subjects.proto\"\x12\n" +
+	"\x1atakt/admin/v1/status.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x12\n" +
 	"\x10GetStatusRequest\"\xb6\x01\n" +
 	"\x11GetStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x1a\n" +
@@ -256,10 +256,11 @@ const file_takt_admin_v1_status_proto_rawDesc = "" +
 	"\x12WatchStatusRequest\"d\n" +
 	"\x13WatchStatusResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x121\n" +
-	"\achanged\x18\x02 \x03(\x0e2\x17.takt.admin.v1.ResourceR\achanged2\xb7\x01\n" +
-	"\rStatusService\x12N\n" +
-	"\tGetStatus\x12\x1f.takt.admin.v1.GetStatusRequest\x1a .takt.admin.v1.GetStatusResponse\x12V\n" +
-	"\vWatchStatus\x12!.takt.admin.v1.WatchStatusRequest\x1a\".takt.admin.v1.WatchStatusResponse0\x01B\xad\x01\n" +
+	"\achanged\x18\x02 \x03(\x0e2\x17.takt.admin.v1.ResourceR\achanged2\xcb\x01\n" +
+	"\rStatusService\x12V\n" +
+	"\tGetStatus\x12\x1f.takt.admin.v1.GetStatusRequest\x1a .takt.admin.v1.GetStatusResponse\"\x06ښ&\x02\b\x10\x12b\n" +
+	"\vWatchStatus\x12!.takt.admin.v1.WatchStatusRequest\x1a\".takt.admin.v1.WatchStatusResponse\"\n" +
+	"ښ&\x02\b\x10\xe8\x9a&\x010\x01B\xad\x01\n" +
 	"\x11com.takt.admin.v1B\vStatusProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -300,6 +301,7 @@ func file_takt_admin_v1_status_proto_init() {
 	if File_takt_admin_v1_status_proto != nil {
 		return
 	}
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_subjects_proto_init()
 	file_takt_admin_v1_status_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}

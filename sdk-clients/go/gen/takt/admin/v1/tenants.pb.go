@@ -1402,7 +1402,7 @@ var File_takt_admin_v1_tenants_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_tenants_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/tenants.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\xca\x03\n" +
+	"\x1btakt/admin/v1/tenants.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\"\xca\x03\n" +
 	"\x06Tenant\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x120\n" +
@@ -1521,16 +1521,23 @@ const file_takt_admin_v1_tenants_proto_rawDesc = "" +
 	"\vTenantOrder\x12\x1c\n" +
 	"\x18TENANT_ORDER_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11TENANT_ORDER_NAME\x10\x01\x12\x17\n" +
-	"\x13TENANT_ORDER_NEWEST\x10\x022\xd4\x05\n" +
-	"\rTenantService\x12W\n" +
-	"\fCreateTenant\x12\".takt.admin.v1.CreateTenantRequest\x1a#.takt.admin.v1.CreateTenantResponse\x12N\n" +
-	"\tGetTenant\x12\x1f.takt.admin.v1.GetTenantRequest\x1a .takt.admin.v1.GetTenantResponse\x12T\n" +
-	"\vListTenants\x12!.takt.admin.v1.ListTenantsRequest\x1a\".takt.admin.v1.ListTenantsResponse\x12W\n" +
-	"\fUpdateTenant\x12\".takt.admin.v1.UpdateTenantRequest\x1a#.takt.admin.v1.UpdateTenantResponse\x12Z\n" +
-	"\rSuspendTenant\x12#.takt.admin.v1.SuspendTenantRequest\x1a$.takt.admin.v1.SuspendTenantResponse\x12W\n" +
-	"\fResumeTenant\x12\".takt.admin.v1.ResumeTenantRequest\x1a#.takt.admin.v1.ResumeTenantResponse\x12W\n" +
-	"\fDeleteTenant\x12\".takt.admin.v1.DeleteTenantRequest\x1a#.takt.admin.v1.DeleteTenantResponse\x12]\n" +
-	"\x0eUndeleteTenant\x12$.takt.admin.v1.UndeleteTenantRequest\x1a%.takt.admin.v1.UndeleteTenantResponseB\xae\x01\n" +
+	"\x13TENANT_ORDER_NEWEST\x10\x022\xce\x06\n" +
+	"\rTenantService\x12g\n" +
+	"\fCreateTenant\x12\".takt.admin.v1.CreateTenantRequest\x1a#.takt.admin.v1.CreateTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x12\x12^\n" +
+	"\tGetTenant\x12\x1f.takt.admin.v1.GetTenantRequest\x1a .takt.admin.v1.GetTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x12\x12^\n" +
+	"\vListTenants\x12!.takt.admin.v1.ListTenantsRequest\x1a\".takt.admin.v1.ListTenantsResponse\"\bښ&\x04@\x01\b\x12\x12g\n" +
+	"\fUpdateTenant\x12\".takt.admin.v1.UpdateTenantRequest\x1a#.takt.admin.v1.UpdateTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x12\x12j\n" +
+	"\rSuspendTenant\x12#.takt.admin.v1.SuspendTenantRequest\x1a$.takt.admin.v1.SuspendTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x12\x12g\n" +
+	"\fResumeTenant\x12\".takt.admin.v1.ResumeTenantRequest\x1a#.takt.admin.v1.ResumeTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x12\x12g\n" +
+	"\fDeleteTenant\x12\".takt.admin.v1.DeleteTenantRequest\x1a#.takt.admin.v1.DeleteTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x12\x12m\n" +
+	"\x0eUndeleteTenant\x12$.takt.admin.v1.UndeleteTenantRequest\x1a%.takt.admin.v1.UndeleteTenantResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x12B\xae\x01\n" +
 	"\x11com.takt.admin.v1B\fTenantsProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1637,6 +1644,7 @@ func file_takt_admin_v1_tenants_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_tenants_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

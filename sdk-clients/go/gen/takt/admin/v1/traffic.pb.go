@@ -360,7 +360,7 @@ var File_takt_admin_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_traffic_proto_rawDesc = "" +
 	"\n" +
-	"\x1btakt/admin/v1/traffic.proto\x12\rtakt.admin.v1\x1a\x19takt/admin/v1/costs.proto\x1a\x1atakt/admin/v1/ledger.proto\"h\n" +
+	"\x1btakt/admin/v1/traffic.proto\x12\rtakt.admin.v1\x1a\x19takt/admin/v1/costs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\"takt/admin/v1/method_options.proto\"h\n" +
 	"\x12ListTrafficRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -388,9 +388,9 @@ const file_takt_admin_v1_traffic_proto_rawDesc = "" +
 	"\brequests\x18\x04 \x01(\x04R\brequests\x12\x1c\n" +
 	"\testimated\x18\x05 \x01(\bR\testimated\x12-\n" +
 	"\x12uncounted_requests\x18\x06 \x01(\x04R\x11uncountedRequests\x12(\n" +
-	"\x10last_rejected_at\x18\a \x01(\x06R\x0elastRejectedAt2f\n" +
-	"\x0eTrafficService\x12T\n" +
-	"\vListTraffic\x12!.takt.admin.v1.ListTrafficRequest\x1a\".takt.admin.v1.ListTrafficResponseB\xae\x01\n" +
+	"\x10last_rejected_at\x18\a \x01(\x06R\x0elastRejectedAt2x\n" +
+	"\x0eTrafficService\x12f\n" +
+	"\vListTraffic\x12!.takt.admin.v1.ListTrafficRequest\x1a\".takt.admin.v1.ListTrafficResponse\"\x10ښ&\f*\x06tenant@\x01\b\x06B\xae\x01\n" +
 	"\x11com.takt.admin.v1B\fTrafficProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -435,6 +435,7 @@ func file_takt_admin_v1_traffic_proto_init() {
 	}
 	file_takt_admin_v1_costs_proto_init()
 	file_takt_admin_v1_ledger_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

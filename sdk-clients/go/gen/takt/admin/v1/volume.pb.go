@@ -1137,7 +1137,7 @@ var File_takt_admin_v1_volume_proto protoreflect.FileDescriptor
 
 const file_takt_admin_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x1atakt/admin/v1/volume.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a&takt/control/log/v1/billing_unit.proto\"\xb8\x01\n" +
+	"\x1atakt/admin/v1/volume.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a&takt/control/log/v1/billing_unit.proto\"\xb8\x01\n" +
 	"\x10GetVolumeRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x19\n" +
 	"\x05start\x18\x02 \x01(\x06H\x00R\x05start\x88\x01\x01\x12\x15\n" +
@@ -1228,11 +1228,14 @@ const file_takt_admin_v1_volume_proto_rawDesc = "" +
 	"\x14SamplingRemedyAction\x12&\n" +
 	"\"SAMPLING_REMEDY_ACTION_UNSPECIFIED\x10\x00\x12!\n" +
 	"\x1dSAMPLING_REMEDY_ACTION_SAMPLE\x10\x01\x12\x1f\n" +
-	"\x1bSAMPLING_REMEDY_ACTION_DROP\x10\x022\xa6\x02\n" +
-	"\rVolumeService\x12N\n" +
-	"\tGetVolume\x12\x1f.takt.admin.v1.GetVolumeRequest\x1a .takt.admin.v1.GetVolumeResponse\x12W\n" +
-	"\fListRemedies\x12\".takt.admin.v1.ListRemediesRequest\x1a#.takt.admin.v1.ListRemediesResponse\x12l\n" +
-	"\x13ApplySamplingRemedy\x12).takt.admin.v1.ApplySamplingRemedyRequest\x1a*.takt.admin.v1.ApplySamplingRemedyResponseB\xad\x01\n" +
+	"\x1bSAMPLING_REMEDY_ACTION_DROP\x10\x022\xd6\x02\n" +
+	"\rVolumeService\x12^\n" +
+	"\tGetVolume\x12\x1f.takt.admin.v1.GetVolumeRequest\x1a .takt.admin.v1.GetVolumeResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12g\n" +
+	"\fListRemedies\x12\".takt.admin.v1.ListRemediesRequest\x1a#.takt.admin.v1.ListRemediesResponse\"\x0eښ&\n" +
+	"*\x06tenant\b\x06\x12|\n" +
+	"\x13ApplySamplingRemedy\x12).takt.admin.v1.ApplySamplingRemedyRequest\x1a*.takt.admin.v1.ApplySamplingRemedyResponse\"\x0eښ&\n" +
+	"*\x06tenant\x10\x0fB\xad\x01\n" +
 	"\x11com.takt.admin.v1B\vVolumeProtoP\x01Z5takt.example/sdk-clients/go/gen/takt/admin/v1;adminv1\xa2\x02\x03TAX\xaa\x02\rTakt.Admin.V1\xca\x02\rTakt\\Admin\\V1\xe2\x02\x19Takt\\Admin\\V1\\GPBMetadata\xea\x02\x0fTakt::Admin::V1b\x06proto3"
 
 var (
@@ -1302,6 +1305,7 @@ func file_takt_admin_v1_volume_proto_init() {
 		return
 	}
 	file_takt_admin_v1_common_proto_init()
+	file_takt_admin_v1_method_options_proto_init()
 	file_takt_admin_v1_volume_proto_msgTypes[0].OneofWrappers = []any{}
 	file_takt_admin_v1_volume_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}

@@ -204,6 +204,9 @@ from takt.admin.v1.log_pb2 import DiffRequest as DiffRequest
 from takt.admin.v1.log_pb2 import DiffResponse as DiffResponse
 from takt.admin.v1.log_pb2 import BackupRequest as BackupRequest
 from takt.admin.v1.log_pb2 import BackupResponse as BackupResponse
+from takt.admin.v1.method_options_pb2 import MethodPermission as MethodPermission
+from takt.admin.v1.method_options_pb2 import Callers as Callers
+from takt.admin.v1.method_options_pb2 import PermissionResource as PermissionResource
 from takt.admin.v1.nodes_pb2 import Node as Node
 from takt.admin.v1.nodes_pb2 import Lease as Lease
 from takt.admin.v1.nodes_pb2 import GetNodeRequest as GetNodeRequest

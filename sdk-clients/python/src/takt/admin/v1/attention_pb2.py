@@ -22,25 +22,28 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.admin.v1 import policies_pb2 as takt_dot_admin_dot_v1_dot_policies__pb2
 from takt.admin.v1 import subjects_pb2 as takt_dot_admin_dot_v1_dot_subjects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/admin/v1/attention.proto\x12\rtakt.admin.v1\x1a\x1ctakt/admin/v1/policies.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x15\n\x13GetAttentionRequest\"p\n\x14GetAttentionResponse\x12\"\n\x05needs\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Need\x12\x34\n\x0fodd_policy_sets\x18\x02 \x03(\x0b\x32\x1b.takt.admin.v1.OddPolicySet\"h\n\x04Need\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\r\n\x05grave\x18\x02 \x01(\x08\x12\x0c\n\x04what\x18\x03 \x01(\t\x12\x0b\n\x03why\x18\x04 \x01(\t\x12\r\n\x05since\x18\x05 \x01(\x06\"N\n\x0cOddPolicySet\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12.\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x1c.takt.admin.v1.PolicyFinding2k\n\x10\x41ttentionService\x12W\n\x0cGetAttention\x12\".takt.admin.v1.GetAttentionRequest\x1a#.takt.admin.v1.GetAttentionResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/admin/v1/attention.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x15\n\x13GetAttentionRequest\"p\n\x14GetAttentionResponse\x12\"\n\x05needs\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Need\x12\x34\n\x0fodd_policy_sets\x18\x02 \x03(\x0b\x32\x1b.takt.admin.v1.OddPolicySet\"h\n\x04Need\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\r\n\x05grave\x18\x02 \x01(\x08\x12\x0c\n\x04what\x18\x03 \x01(\t\x12\x0b\n\x03why\x18\x04 \x01(\t\x12\r\n\x05since\x18\x05 \x01(\x06\"N\n\x0cOddPolicySet\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12.\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x1c.takt.admin.v1.PolicyFinding2s\n\x10\x41ttentionService\x12_\n\x0cGetAttention\x12\".takt.admin.v1.GetAttentionRequest\x1a#.takt.admin.v1.GetAttentionResponse\"\x06\xda\x9a&\x02 \x02\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.attention_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_GETATTENTIONREQUEST']._serialized_start=108
-  _globals['_GETATTENTIONREQUEST']._serialized_end=129
-  _globals['_GETATTENTIONRESPONSE']._serialized_start=131
-  _globals['_GETATTENTIONRESPONSE']._serialized_end=243
-  _globals['_NEED']._serialized_start=245
-  _globals['_NEED']._serialized_end=349
-  _globals['_ODDPOLICYSET']._serialized_start=351
-  _globals['_ODDPOLICYSET']._serialized_end=429
-  _globals['_ATTENTIONSERVICE']._serialized_start=431
-  _globals['_ATTENTIONSERVICE']._serialized_end=538
+  _globals['_ATTENTIONSERVICE'].methods_by_name['GetAttention']._loaded_options = None
+  _globals['_ATTENTIONSERVICE'].methods_by_name['GetAttention']._serialized_options = b'\332\232&\002 \002'
+  _globals['_GETATTENTIONREQUEST']._serialized_start=144
+  _globals['_GETATTENTIONREQUEST']._serialized_end=165
+  _globals['_GETATTENTIONRESPONSE']._serialized_start=167
+  _globals['_GETATTENTIONRESPONSE']._serialized_end=279
+  _globals['_NEED']._serialized_start=281
+  _globals['_NEED']._serialized_end=385
+  _globals['_ODDPOLICYSET']._serialized_start=387
+  _globals['_ODDPOLICYSET']._serialized_end=465
+  _globals['_ATTENTIONSERVICE']._serialized_start=467
+  _globals['_ATTENTIONSERVICE']._serialized_end=582
 # @@protoc_insertion_point(module_scope)

@@ -22,27 +22,32 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.admin.v1 import resources_pb2 as takt_dot_admin_dot_v1_dot_resources__pb2
 from takt.admin.v1 import subjects_pb2 as takt_dot_admin_dot_v1_dot_subjects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/audit.proto\x12\rtakt.admin.v1\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\xba\x01\n\x12ListEntriesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\r\n\x05\x61\x63tor\x18\x03 \x01(\t\x12\x11\n\x04\x66rom\x18\x04 \x01(\x06H\x00\x88\x01\x01\x12\x0f\n\x02to\x18\x05 \x01(\x06H\x01\x88\x01\x01\x12*\n\tresources\x18\x06 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x07 \x01(\tB\x07\n\x05_fromB\x05\n\x03_to\"\x86\x01\n\x13ListEntriesResponse\x12*\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x19.takt.admin.v1.AuditEntry\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x12\n\nkept_after\x18\x03 \x01(\x04\x12\x16\n\x0e\x61ll_kept_after\x18\x04 \x01(\x04\"(\n\x13ListRefusalsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\"w\n\x07Refusal\x12\n\n\x02\x61t\x18\x01 \x01(\x06\x12\x11\n\tprincipal\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x0e\n\x06method\x18\x04 \x01(\t\x12\x0c\n\x04\x63ode\x18\x05 \x01(\r\x12\x0e\n\x06reason\x18\x06 \x01(\t\x12\x0e\n\x06tenant\x18\x07 \x01(\t\"O\n\x14ListRefusalsResponse\x12(\n\x08refusals\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Refusal\x12\r\n\x05total\x18\x02 \x01(\x04\x32\xbd\x01\n\x0c\x41uditService\x12T\n\x0bListEntries\x12!.takt.admin.v1.ListEntriesRequest\x1a\".takt.admin.v1.ListEntriesResponse\x12W\n\x0cListRefusals\x12\".takt.admin.v1.ListRefusalsRequest\x1a#.takt.admin.v1.ListRefusalsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/audit.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\xba\x01\n\x12ListEntriesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\r\n\x05\x61\x63tor\x18\x03 \x01(\t\x12\x11\n\x04\x66rom\x18\x04 \x01(\x06H\x00\x88\x01\x01\x12\x0f\n\x02to\x18\x05 \x01(\x06H\x01\x88\x01\x01\x12*\n\tresources\x18\x06 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x07 \x01(\tB\x07\n\x05_fromB\x05\n\x03_to\"\x86\x01\n\x13ListEntriesResponse\x12*\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x19.takt.admin.v1.AuditEntry\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x12\n\nkept_after\x18\x03 \x01(\x04\x12\x16\n\x0e\x61ll_kept_after\x18\x04 \x01(\x04\"(\n\x13ListRefusalsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\"w\n\x07Refusal\x12\n\n\x02\x61t\x18\x01 \x01(\x06\x12\x11\n\tprincipal\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x0e\n\x06method\x18\x04 \x01(\t\x12\x0c\n\x04\x63ode\x18\x05 \x01(\r\x12\x0e\n\x06reason\x18\x06 \x01(\t\x12\x0e\n\x06tenant\x18\x07 \x01(\t\"O\n\x14ListRefusalsResponse\x12(\n\x08refusals\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Refusal\x12\r\n\x05total\x18\x02 \x01(\x04\x32\xd5\x01\n\x0c\x41uditService\x12\x64\n\x0bListEntries\x12!.takt.admin.v1.ListEntriesRequest\x1a\".takt.admin.v1.ListEntriesResponse\"\x0e\xda\x9a&\n\x08\x02*\x06tenant\x12_\n\x0cListRefusals\x12\".takt.admin.v1.ListRefusalsRequest\x1a#.takt.admin.v1.ListRefusalsResponse\"\x06\xda\x9a&\x02\x08\x02\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.audit_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_LISTENTRIESREQUEST']._serialized_start=106
-  _globals['_LISTENTRIESREQUEST']._serialized_end=292
-  _globals['_LISTENTRIESRESPONSE']._serialized_start=295
-  _globals['_LISTENTRIESRESPONSE']._serialized_end=429
-  _globals['_LISTREFUSALSREQUEST']._serialized_start=431
-  _globals['_LISTREFUSALSREQUEST']._serialized_end=471
-  _globals['_REFUSAL']._serialized_start=473
-  _globals['_REFUSAL']._serialized_end=592
-  _globals['_LISTREFUSALSRESPONSE']._serialized_start=594
-  _globals['_LISTREFUSALSRESPONSE']._serialized_end=673
-  _globals['_AUDITSERVICE']._serialized_start=676
-  _globals['_AUDITSERVICE']._serialized_end=865
+  _globals['_AUDITSERVICE'].methods_by_name['ListEntries']._loaded_options = None
+  _globals['_AUDITSERVICE'].methods_by_name['ListEntries']._serialized_options = b'\332\232&\n\010\002*\006tenant'
+  _globals['_AUDITSERVICE'].methods_by_name['ListRefusals']._loaded_options = None
+  _globals['_AUDITSERVICE'].methods_by_name['ListRefusals']._serialized_options = b'\332\232&\002\010\002'
+  _globals['_LISTENTRIESREQUEST']._serialized_start=142
+  _globals['_LISTENTRIESREQUEST']._serialized_end=328
+  _globals['_LISTENTRIESRESPONSE']._serialized_start=331
+  _globals['_LISTENTRIESRESPONSE']._serialized_end=465
+  _globals['_LISTREFUSALSREQUEST']._serialized_start=467
+  _globals['_LISTREFUSALSREQUEST']._serialized_end=507
+  _globals['_REFUSAL']._serialized_start=509
+  _globals['_REFUSAL']._serialized_end=628
+  _globals['_LISTREFUSALSRESPONSE']._serialized_start=630
+  _globals['_LISTREFUSALSRESPONSE']._serialized_end=709
+  _globals['_AUDITSERVICE']._serialized_start=712
+  _globals['_AUDITSERVICE']._serialized_end=925
 # @@protoc_insertion_point(module_scope)

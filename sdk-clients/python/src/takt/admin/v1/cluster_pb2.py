@@ -22,45 +22,58 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/cluster.proto\x12\rtakt.admin.v1\"\x94\x01\n\x07\x43luster\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x13\n\x06leader\x18\x04 \x01(\x04H\x00\x88\x01\x01\x12\r\n\x05level\x18\x05 \x01(\r\x12-\n\x07members\x18\x06 \x03(\x0b\x32\x1c.takt.admin.v1.ClusterMemberB\t\n\x07_leader\"\x9b\x01\n\rClusterMember\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12(\n\x04role\x18\x03 \x01(\x0e\x32\x1a.takt.admin.v1.ClusterRole\x12\x0f\n\x07\x61nswers\x18\x04 \x01(\x08\x12\r\n\x05level\x18\x05 \x01(\r\x12\x10\n\x08revision\x18\x06 \x01(\x04\x12\x0f\n\x07\x61pplied\x18\x07 \x01(\x04\"\x13\n\x11GetClusterRequest\"=\n\x12GetClusterResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"\x19\n\x17\x42ootstrapClusterRequest\"C\n\x18\x42ootstrapClusterResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"#\n\x10\x41\x64\x64MemberRequest\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\"<\n\x11\x41\x64\x64MemberResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"$\n\x14PromoteMemberRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\"@\n\x15PromoteMemberResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"#\n\x13RemoveMemberRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\"?\n\x14RemoveMemberResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"%\n\x15TransferLeaderRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\"A\n\x16TransferLeaderResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster*v\n\x0b\x43lusterRole\x12\x1c\n\x18\x43LUSTER_ROLE_UNSPECIFIED\x10\x00\x12\x17\n\x13\x43LUSTER_ROLE_LEADER\x10\x01\x12\x16\n\x12\x43LUSTER_ROLE_VOTER\x10\x02\x12\x18\n\x14\x43LUSTER_ROLE_LEARNER\x10\x03\x32\xac\x04\n\x0e\x43lusterService\x12Q\n\nGetCluster\x12 .takt.admin.v1.GetClusterRequest\x1a!.takt.admin.v1.GetClusterResponse\x12\x63\n\x10\x42ootstrapCluster\x12&.takt.admin.v1.BootstrapClusterRequest\x1a\'.takt.admin.v1.BootstrapClusterResponse\x12N\n\tAddMember\x12\x1f.takt.admin.v1.AddMemberRequest\x1a .takt.admin.v1.AddMemberResponse\x12Z\n\rPromoteMember\x12#.takt.admin.v1.PromoteMemberRequest\x1a$.takt.admin.v1.PromoteMemberResponse\x12W\n\x0cRemoveMember\x12\".takt.admin.v1.RemoveMemberRequest\x1a#.takt.admin.v1.RemoveMemberResponse\x12]\n\x0eTransferLeader\x12$.takt.admin.v1.TransferLeaderRequest\x1a%.takt.admin.v1.TransferLeaderResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/cluster.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\x94\x01\n\x07\x43luster\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x13\n\x06leader\x18\x04 \x01(\x04H\x00\x88\x01\x01\x12\r\n\x05level\x18\x05 \x01(\r\x12-\n\x07members\x18\x06 \x03(\x0b\x32\x1c.takt.admin.v1.ClusterMemberB\t\n\x07_leader\"\x9b\x01\n\rClusterMember\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12(\n\x04role\x18\x03 \x01(\x0e\x32\x1a.takt.admin.v1.ClusterRole\x12\x0f\n\x07\x61nswers\x18\x04 \x01(\x08\x12\r\n\x05level\x18\x05 \x01(\r\x12\x10\n\x08revision\x18\x06 \x01(\x04\x12\x0f\n\x07\x61pplied\x18\x07 \x01(\x04\"\x13\n\x11GetClusterRequest\"=\n\x12GetClusterResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"\x19\n\x17\x42ootstrapClusterRequest\"C\n\x18\x42ootstrapClusterResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"#\n\x10\x41\x64\x64MemberRequest\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\"<\n\x11\x41\x64\x64MemberResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"$\n\x14PromoteMemberRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\"@\n\x15PromoteMemberResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"#\n\x13RemoveMemberRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\"?\n\x14RemoveMemberResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster\"%\n\x15TransferLeaderRequest\x12\x0c\n\x04node\x18\x01 \x01(\x04\"A\n\x16TransferLeaderResponse\x12\'\n\x07\x63luster\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Cluster*v\n\x0b\x43lusterRole\x12\x1c\n\x18\x43LUSTER_ROLE_UNSPECIFIED\x10\x00\x12\x17\n\x13\x43LUSTER_ROLE_LEADER\x10\x01\x12\x16\n\x12\x43LUSTER_ROLE_VOTER\x10\x02\x12\x18\n\x14\x43LUSTER_ROLE_LEARNER\x10\x03\x32\xec\x04\n\x0e\x43lusterService\x12Y\n\nGetCluster\x12 .takt.admin.v1.GetClusterRequest\x1a!.takt.admin.v1.GetClusterResponse\"\x06\xda\x9a&\x02\x08\x03\x12k\n\x10\x42ootstrapCluster\x12&.takt.admin.v1.BootstrapClusterRequest\x1a\'.takt.admin.v1.BootstrapClusterResponse\"\x06\xda\x9a&\x02\x10\x03\x12Z\n\tAddMember\x12\x1f.takt.admin.v1.AddMemberRequest\x1a .takt.admin.v1.AddMemberResponse\"\n\xda\x9a&\x02\x10\x08\xe0\x9a&\x01\x12\x66\n\rPromoteMember\x12#.takt.admin.v1.PromoteMemberRequest\x1a$.takt.admin.v1.PromoteMemberResponse\"\n\xda\x9a&\x02\x10\x03\xe0\x9a&\x01\x12\x63\n\x0cRemoveMember\x12\".takt.admin.v1.RemoveMemberRequest\x1a#.takt.admin.v1.RemoveMemberResponse\"\n\xda\x9a&\x02\x10\x03\xe0\x9a&\x01\x12i\n\x0eTransferLeader\x12$.takt.admin.v1.TransferLeaderRequest\x1a%.takt.admin.v1.TransferLeaderResponse\"\n\xda\x9a&\x02\x10\x03\xe0\x9a&\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.cluster_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_CLUSTERROLE']._serialized_start=946
-  _globals['_CLUSTERROLE']._serialized_end=1064
-  _globals['_CLUSTER']._serialized_start=47
-  _globals['_CLUSTER']._serialized_end=195
-  _globals['_CLUSTERMEMBER']._serialized_start=198
-  _globals['_CLUSTERMEMBER']._serialized_end=353
-  _globals['_GETCLUSTERREQUEST']._serialized_start=355
-  _globals['_GETCLUSTERREQUEST']._serialized_end=374
-  _globals['_GETCLUSTERRESPONSE']._serialized_start=376
-  _globals['_GETCLUSTERRESPONSE']._serialized_end=437
-  _globals['_BOOTSTRAPCLUSTERREQUEST']._serialized_start=439
-  _globals['_BOOTSTRAPCLUSTERREQUEST']._serialized_end=464
-  _globals['_BOOTSTRAPCLUSTERRESPONSE']._serialized_start=466
-  _globals['_BOOTSTRAPCLUSTERRESPONSE']._serialized_end=533
-  _globals['_ADDMEMBERREQUEST']._serialized_start=535
-  _globals['_ADDMEMBERREQUEST']._serialized_end=570
-  _globals['_ADDMEMBERRESPONSE']._serialized_start=572
-  _globals['_ADDMEMBERRESPONSE']._serialized_end=632
-  _globals['_PROMOTEMEMBERREQUEST']._serialized_start=634
-  _globals['_PROMOTEMEMBERREQUEST']._serialized_end=670
-  _globals['_PROMOTEMEMBERRESPONSE']._serialized_start=672
-  _globals['_PROMOTEMEMBERRESPONSE']._serialized_end=736
-  _globals['_REMOVEMEMBERREQUEST']._serialized_start=738
-  _globals['_REMOVEMEMBERREQUEST']._serialized_end=773
-  _globals['_REMOVEMEMBERRESPONSE']._serialized_start=775
-  _globals['_REMOVEMEMBERRESPONSE']._serialized_end=838
-  _globals['_TRANSFERLEADERREQUEST']._serialized_start=840
-  _globals['_TRANSFERLEADERREQUEST']._serialized_end=877
-  _globals['_TRANSFERLEADERRESPONSE']._serialized_start=879
-  _globals['_TRANSFERLEADERRESPONSE']._serialized_end=944
-  _globals['_CLUSTERSERVICE']._serialized_start=1067
-  _globals['_CLUSTERSERVICE']._serialized_end=1623
+  _globals['_CLUSTERSERVICE'].methods_by_name['GetCluster']._loaded_options = None
+  _globals['_CLUSTERSERVICE'].methods_by_name['GetCluster']._serialized_options = b'\332\232&\002\010\003'
+  _globals['_CLUSTERSERVICE'].methods_by_name['BootstrapCluster']._loaded_options = None
+  _globals['_CLUSTERSERVICE'].methods_by_name['BootstrapCluster']._serialized_options = b'\332\232&\002\020\003'
+  _globals['_CLUSTERSERVICE'].methods_by_name['AddMember']._loaded_options = None
+  _globals['_CLUSTERSERVICE'].methods_by_name['AddMember']._serialized_options = b'\332\232&\002\020\010\340\232&\001'
+  _globals['_CLUSTERSERVICE'].methods_by_name['PromoteMember']._loaded_options = None
+  _globals['_CLUSTERSERVICE'].methods_by_name['PromoteMember']._serialized_options = b'\332\232&\002\020\003\340\232&\001'
+  _globals['_CLUSTERSERVICE'].methods_by_name['RemoveMember']._loaded_options = None
+  _globals['_CLUSTERSERVICE'].methods_by_name['RemoveMember']._serialized_options = b'\332\232&\002\020\003\340\232&\001'
+  _globals['_CLUSTERSERVICE'].methods_by_name['TransferLeader']._loaded_options = None
+  _globals['_CLUSTERSERVICE'].methods_by_name['TransferLeader']._serialized_options = b'\332\232&\002\020\003\340\232&\001'
+  _globals['_CLUSTERROLE']._serialized_start=982
+  _globals['_CLUSTERROLE']._serialized_end=1100
+  _globals['_CLUSTER']._serialized_start=83
+  _globals['_CLUSTER']._serialized_end=231
+  _globals['_CLUSTERMEMBER']._serialized_start=234
+  _globals['_CLUSTERMEMBER']._serialized_end=389
+  _globals['_GETCLUSTERREQUEST']._serialized_start=391
+  _globals['_GETCLUSTERREQUEST']._serialized_end=410
+  _globals['_GETCLUSTERRESPONSE']._serialized_start=412
+  _globals['_GETCLUSTERRESPONSE']._serialized_end=473
+  _globals['_BOOTSTRAPCLUSTERREQUEST']._serialized_start=475
+  _globals['_BOOTSTRAPCLUSTERREQUEST']._serialized_end=500
+  _globals['_BOOTSTRAPCLUSTERRESPONSE']._serialized_start=502
+  _globals['_BOOTSTRAPCLUSTERRESPONSE']._serialized_end=569
+  _globals['_ADDMEMBERREQUEST']._serialized_start=571
+  _globals['_ADDMEMBERREQUEST']._serialized_end=606
+  _globals['_ADDMEMBERRESPONSE']._serialized_start=608
+  _globals['_ADDMEMBERRESPONSE']._serialized_end=668
+  _globals['_PROMOTEMEMBERREQUEST']._serialized_start=670
+  _globals['_PROMOTEMEMBERREQUEST']._serialized_end=706
+  _globals['_PROMOTEMEMBERRESPONSE']._serialized_start=708
+  _globals['_PROMOTEMEMBERRESPONSE']._serialized_end=772
+  _globals['_REMOVEMEMBERREQUEST']._serialized_start=774
+  _globals['_REMOVEMEMBERREQUEST']._serialized_end=809
+  _globals['_REMOVEMEMBERRESPONSE']._serialized_start=811
+  _globals['_REMOVEMEMBERRESPONSE']._serialized_end=874
+  _globals['_TRANSFERLEADERREQUEST']._serialized_start=876
+  _globals['_TRANSFERLEADERREQUEST']._serialized_end=913
+  _globals['_TRANSFERLEADERRESPONSE']._serialized_start=915
+  _globals['_TRANSFERLEADERRESPONSE']._serialized_end=980
+  _globals['_CLUSTERSERVICE']._serialized_start=1103
+  _globals['_CLUSTERSERVICE']._serialized_end=1723
 # @@protoc_insertion_point(module_scope)

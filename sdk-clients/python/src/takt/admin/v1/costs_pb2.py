@@ -22,10 +22,11 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.control.log.v1 import billing_unit_pb2 as takt_dot_control_dot_log_dot_v1_dot_billing__unit__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\x1a&takt/control/log/v1/billing_unit.proto\"X\n\x10ListCostsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06period\x18\x03 \x01(\t\x12\r\n\x05parts\x18\x04 \x01(\x08\"P\n\x11ListCostsResponse\x12\"\n\x05\x63osts\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Cost\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xd4\x01\n\x04\x43ost\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x10\n\x08\x63urrency\x18\x03 \x01(\t\x12\x13\n\x05total\x18\x04 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x12\x13\n\x05usage\x18\x05 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x12&\n\x05parts\x18\x06 \x03(\x0b\x32\x17.takt.admin.v1.CostPart\x12\x1b\n\x08\x66orecast\x18\x07 \x01(\x03\x42\x04\xa0\xb5\x18\x01H\x00\x88\x01\x01\x12\x16\n\x0einvoice_voided\x18\x08 \x01(\x08\x42\x0b\n\t_forecast\"\x9c\x01\n\x08\x43ostPart\x12\x33\n\x06labels\x18\x01 \x03(\x0b\x32#.takt.admin.v1.CostPart.LabelsEntry\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x14\n\x06\x61mount\x18\x03 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32]\n\x0b\x43ostService\x12N\n\tListCosts\x12\x1f.takt.admin.v1.ListCostsRequest\x1a .takt.admin.v1.ListCostsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/costs.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a&takt/control/log/v1/billing_unit.proto\"X\n\x10ListCostsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06period\x18\x03 \x01(\t\x12\r\n\x05parts\x18\x04 \x01(\x08\"P\n\x11ListCostsResponse\x12\"\n\x05\x63osts\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Cost\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xd4\x01\n\x04\x43ost\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x10\n\x08\x63urrency\x18\x03 \x01(\t\x12\x13\n\x05total\x18\x04 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x12\x13\n\x05usage\x18\x05 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x12&\n\x05parts\x18\x06 \x03(\x0b\x32\x17.takt.admin.v1.CostPart\x12\x1b\n\x08\x66orecast\x18\x07 \x01(\x03\x42\x04\xa0\xb5\x18\x01H\x00\x88\x01\x01\x12\x16\n\x0einvoice_voided\x18\x08 \x01(\x08\x42\x0b\n\t_forecast\"\x9c\x01\n\x08\x43ostPart\x12\x33\n\x06labels\x18\x01 \x03(\x0b\x32#.takt.admin.v1.CostPart.LabelsEntry\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\x12\x14\n\x06\x61mount\x18\x03 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32g\n\x0b\x43ostService\x12X\n\tListCosts\x12\x1f.takt.admin.v1.ListCostsRequest\x1a .takt.admin.v1.ListCostsResponse\"\x08\xda\x9a&\x04\x08\x06@\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,16 +43,18 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_COSTPART_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_COSTPART'].fields_by_name['amount']._loaded_options = None
   _globals['_COSTPART'].fields_by_name['amount']._serialized_options = b'\240\265\030\001'
-  _globals['_LISTCOSTSREQUEST']._serialized_start=84
-  _globals['_LISTCOSTSREQUEST']._serialized_end=172
-  _globals['_LISTCOSTSRESPONSE']._serialized_start=174
-  _globals['_LISTCOSTSRESPONSE']._serialized_end=254
-  _globals['_COST']._serialized_start=257
-  _globals['_COST']._serialized_end=469
-  _globals['_COSTPART']._serialized_start=472
-  _globals['_COSTPART']._serialized_end=628
-  _globals['_COSTPART_LABELSENTRY']._serialized_start=583
-  _globals['_COSTPART_LABELSENTRY']._serialized_end=628
-  _globals['_COSTSERVICE']._serialized_start=630
-  _globals['_COSTSERVICE']._serialized_end=723
+  _globals['_COSTSERVICE'].methods_by_name['ListCosts']._loaded_options = None
+  _globals['_COSTSERVICE'].methods_by_name['ListCosts']._serialized_options = b'\332\232&\004\010\006@\001'
+  _globals['_LISTCOSTSREQUEST']._serialized_start=120
+  _globals['_LISTCOSTSREQUEST']._serialized_end=208
+  _globals['_LISTCOSTSRESPONSE']._serialized_start=210
+  _globals['_LISTCOSTSRESPONSE']._serialized_end=290
+  _globals['_COST']._serialized_start=293
+  _globals['_COST']._serialized_end=505
+  _globals['_COSTPART']._serialized_start=508
+  _globals['_COSTPART']._serialized_end=664
+  _globals['_COSTPART_LABELSENTRY']._serialized_start=619
+  _globals['_COSTPART_LABELSENTRY']._serialized_end=664
+  _globals['_COSTSERVICE']._serialized_start=666
+  _globals['_COSTSERVICE']._serialized_end=769
 # @@protoc_insertion_point(module_scope)

@@ -23,48 +23,59 @@ _sym_db = _symbol_database.Default()
 
 
 from takt.admin.v1 import common_pb2 as takt_dot_admin_dot_v1_dot_common__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.control.log.v1 import decisions_pb2 as takt_dot_control_dot_log_dot_v1_dot_decisions__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/admin/v1/decisions.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a#takt/control/log/v1/decisions.proto\"\xf7\x01\n\x07Segment\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12.\n\x04spec\x18\x03 \x01(\x0b\x32 .takt.control.log.v1.SegmentSpec\x12\x15\n\rregistered_at\x18\x04 \x01(\x06\x12*\n\x05state\x18\x05 \x01(\x0e\x32\x1b.takt.admin.v1.SegmentState\x12\x38\n\rretire_reason\x18\x06 \x01(\x0e\x32!.takt.control.log.v1.RetireReason\x12\x12\n\nretired_at\x18\x07 \x01(\x06\x12\x0f\n\x07version\x18\x08 \x01(\x04\"\xa0\x03\n\rTraceDecision\x12\x10\n\x08trace_id\x18\x01 \x01(\t\x12/\n\x07outcome\x18\x02 \x01(\x0e\x32\x1e.takt.admin.v1.DecisionOutcome\x12\x16\n\tpolicy_id\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x13\n\x0bpolicy_name\x18\x04 \x01(\t\x12\x1a\n\x12policy_set_version\x18\x05 \x01(\x04\x12\x18\n\x0bprobability\x18\x06 \x01(\x01H\x01\x88\x01\x01\x12\x12\n\ndecided_at\x18\x07 \x01(\x06\x12\x18\n\x10restorable_until\x18\x08 \x01(\x06\x12\x10\n\x08restored\x18\t \x01(\x08\x12\x0f\n\x07revived\x18\n \x01(\x08\x12\x15\n\x08\x63omplete\x18\x0b \x01(\x08H\x02\x88\x01\x01\x12\x16\n\x0ewaits_for_root\x18\x0c \x01(\x08\x12\x13\n\x0brejected_at\x18\r \x01(\x06\x12\x18\n\x10rejection_reason\x18\x0e \x01(\t\x12\x0f\n\x07missing\x18\x0f \x03(\tB\x0c\n\n_policy_idB\x0e\n\x0c_probabilityB\x0b\n\t_complete\"X\n\rDecisionCount\x12\x14\n\x0cperiod_start\x18\x01 \x01(\x06\x12\x12\n\nperiod_end\x18\x02 \x01(\x06\x12\x0c\n\x04kept\x18\x03 \x01(\x04\x12\x0f\n\x07\x64ropped\x18\x04 \x01(\x04\"\x9a\x01\n\x13PolicyDecisionCount\x12\x14\n\x0cperiod_start\x18\x01 \x01(\x06\x12\x11\n\tpolicy_id\x18\x02 \x01(\r\x12\x13\n\x0bpolicy_name\x18\x03 \x01(\t\x12\x0c\n\x04kept\x18\x04 \x01(\x04\x12\x0f\n\x07\x64ropped\x18\x05 \x01(\x04\x12\x12\n\nwould_keep\x18\x06 \x01(\x04\x12\x12\n\nwould_drop\x18\x07 \x01(\x04\"6\n\x12GetDecisionRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x10\n\x08trace_id\x18\x02 \x01(\t\"E\n\x13GetDecisionResponse\x12.\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0b\x32\x1c.takt.admin.v1.TraceDecision\"*\n\x18GetDecisionCountsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"\x90\x01\n\x19GetDecisionCountsResponse\x12,\n\x06totals\x18\x01 \x03(\x0b\x32\x1c.takt.admin.v1.DecisionCount\x12\x34\n\x08policies\x18\x02 \x03(\x0b\x32\".takt.admin.v1.PolicyDecisionCount\x12\x0f\n\x07missing\x18\x03 \x03(\t\"\x8e\x02\n\x13ListSegmentsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12*\n\x05state\x18\x04 \x01(\x0e\x32\x1b.takt.admin.v1.SegmentState\x12\x18\n\x0btraces_from\x18\x05 \x01(\x06H\x00\x88\x01\x01\x12\x16\n\ttraces_to\x18\x06 \x01(\x06H\x01\x88\x01\x01\x12\x16\n\tpartition\x18\x07 \x01(\rH\x02\x88\x01\x01\x12\x13\n\x06policy\x18\x08 \x01(\rH\x03\x88\x01\x01\x42\x0e\n\x0c_traces_fromB\x0c\n\n_traces_toB\x0c\n\n_partitionB\t\n\x07_policy\"Y\n\x14ListSegmentsResponse\x12(\n\x08segments\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Segment\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"4\n\x11GetSegmentRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0f\n\x07segment\x18\x02 \x01(\t\"=\n\x12GetSegmentResponse\x12\'\n\x07segment\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Segment\"^\n\x14RetireSegmentRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0f\n\x07segment\x18\x03 \x01(\t\"i\n\x15RetireSegmentResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\'\n\x07segment\x18\x02 \x01(\x0b\x32\x16.takt.admin.v1.Segment*`\n\x0cSegmentState\x12\x1d\n\x19SEGMENT_STATE_UNSPECIFIED\x10\x00\x12\x16\n\x12SEGMENT_STATE_LIVE\x10\x01\x12\x19\n\x15SEGMENT_STATE_RETIRED\x10\x02*\xc7\x01\n\x0f\x44\x65\x63isionOutcome\x12 \n\x1c\x44\x45\x43ISION_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n\x15\x44\x45\x43ISION_OUTCOME_KEPT\x10\x01\x12\x1c\n\x18\x44\x45\x43ISION_OUTCOME_DROPPED\x10\x02\x12\x1c\n\x18\x44\x45\x43ISION_OUTCOME_WAITING\x10\x03\x12\x1d\n\x19\x44\x45\x43ISION_OUTCOME_REJECTED\x10\x04\x12\x1c\n\x18\x44\x45\x43ISION_OUTCOME_UNKNOWN\x10\x05\x32\xd7\x03\n\x0f\x44\x65\x63isionService\x12T\n\x0bGetDecision\x12!.takt.admin.v1.GetDecisionRequest\x1a\".takt.admin.v1.GetDecisionResponse\x12\x66\n\x11GetDecisionCounts\x12\'.takt.admin.v1.GetDecisionCountsRequest\x1a(.takt.admin.v1.GetDecisionCountsResponse\x12W\n\x0cListSegments\x12\".takt.admin.v1.ListSegmentsRequest\x1a#.takt.admin.v1.ListSegmentsResponse\x12Q\n\nGetSegment\x12 .takt.admin.v1.GetSegmentRequest\x1a!.takt.admin.v1.GetSegmentResponse\x12Z\n\rRetireSegment\x12#.takt.admin.v1.RetireSegmentRequest\x1a$.takt.admin.v1.RetireSegmentResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/admin/v1/decisions.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a#takt/control/log/v1/decisions.proto\"\xf7\x01\n\x07Segment\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12.\n\x04spec\x18\x03 \x01(\x0b\x32 .takt.control.log.v1.SegmentSpec\x12\x15\n\rregistered_at\x18\x04 \x01(\x06\x12*\n\x05state\x18\x05 \x01(\x0e\x32\x1b.takt.admin.v1.SegmentState\x12\x38\n\rretire_reason\x18\x06 \x01(\x0e\x32!.takt.control.log.v1.RetireReason\x12\x12\n\nretired_at\x18\x07 \x01(\x06\x12\x0f\n\x07version\x18\x08 \x01(\x04\"\xa0\x03\n\rTraceDecision\x12\x10\n\x08trace_id\x18\x01 \x01(\t\x12/\n\x07outcome\x18\x02 \x01(\x0e\x32\x1e.takt.admin.v1.DecisionOutcome\x12\x16\n\tpolicy_id\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x13\n\x0bpolicy_name\x18\x04 \x01(\t\x12\x1a\n\x12policy_set_version\x18\x05 \x01(\x04\x12\x18\n\x0bprobability\x18\x06 \x01(\x01H\x01\x88\x01\x01\x12\x12\n\ndecided_at\x18\x07 \x01(\x06\x12\x18\n\x10restorable_until\x18\x08 \x01(\x06\x12\x10\n\x08restored\x18\t \x01(\x08\x12\x0f\n\x07revived\x18\n \x01(\x08\x12\x15\n\x08\x63omplete\x18\x0b \x01(\x08H\x02\x88\x01\x01\x12\x16\n\x0ewaits_for_root\x18\x0c \x01(\x08\x12\x13\n\x0brejected_at\x18\r \x01(\x06\x12\x18\n\x10rejection_reason\x18\x0e \x01(\t\x12\x0f\n\x07missing\x18\x0f \x03(\tB\x0c\n\n_policy_idB\x0e\n\x0c_probabilityB\x0b\n\t_complete\"X\n\rDecisionCount\x12\x14\n\x0cperiod_start\x18\x01 \x01(\x06\x12\x12\n\nperiod_end\x18\x02 \x01(\x06\x12\x0c\n\x04kept\x18\x03 \x01(\x04\x12\x0f\n\x07\x64ropped\x18\x04 \x01(\x04\"\x9a\x01\n\x13PolicyDecisionCount\x12\x14\n\x0cperiod_start\x18\x01 \x01(\x06\x12\x11\n\tpolicy_id\x18\x02 \x01(\r\x12\x13\n\x0bpolicy_name\x18\x03 \x01(\t\x12\x0c\n\x04kept\x18\x04 \x01(\x04\x12\x0f\n\x07\x64ropped\x18\x05 \x01(\x04\x12\x12\n\nwould_keep\x18\x06 \x01(\x04\x12\x12\n\nwould_drop\x18\x07 \x01(\x04\"6\n\x12GetDecisionRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x10\n\x08trace_id\x18\x02 \x01(\t\"E\n\x13GetDecisionResponse\x12.\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0b\x32\x1c.takt.admin.v1.TraceDecision\"*\n\x18GetDecisionCountsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"\x90\x01\n\x19GetDecisionCountsResponse\x12,\n\x06totals\x18\x01 \x03(\x0b\x32\x1c.takt.admin.v1.DecisionCount\x12\x34\n\x08policies\x18\x02 \x03(\x0b\x32\".takt.admin.v1.PolicyDecisionCount\x12\x0f\n\x07missing\x18\x03 \x03(\t\"\x8e\x02\n\x13ListSegmentsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12*\n\x05state\x18\x04 \x01(\x0e\x32\x1b.takt.admin.v1.SegmentState\x12\x18\n\x0btraces_from\x18\x05 \x01(\x06H\x00\x88\x01\x01\x12\x16\n\ttraces_to\x18\x06 \x01(\x06H\x01\x88\x01\x01\x12\x16\n\tpartition\x18\x07 \x01(\rH\x02\x88\x01\x01\x12\x13\n\x06policy\x18\x08 \x01(\rH\x03\x88\x01\x01\x42\x0e\n\x0c_traces_fromB\x0c\n\n_traces_toB\x0c\n\n_partitionB\t\n\x07_policy\"Y\n\x14ListSegmentsResponse\x12(\n\x08segments\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Segment\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"4\n\x11GetSegmentRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0f\n\x07segment\x18\x02 \x01(\t\"=\n\x12GetSegmentResponse\x12\'\n\x07segment\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Segment\"^\n\x14RetireSegmentRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0f\n\x07segment\x18\x03 \x01(\t\"i\n\x15RetireSegmentResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\'\n\x07segment\x18\x02 \x01(\x0b\x32\x16.takt.admin.v1.Segment*`\n\x0cSegmentState\x12\x1d\n\x19SEGMENT_STATE_UNSPECIFIED\x10\x00\x12\x16\n\x12SEGMENT_STATE_LIVE\x10\x01\x12\x19\n\x15SEGMENT_STATE_RETIRED\x10\x02*\xc7\x01\n\x0f\x44\x65\x63isionOutcome\x12 \n\x1c\x44\x45\x43ISION_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n\x15\x44\x45\x43ISION_OUTCOME_KEPT\x10\x01\x12\x1c\n\x18\x44\x45\x43ISION_OUTCOME_DROPPED\x10\x02\x12\x1c\n\x18\x44\x45\x43ISION_OUTCOME_WAITING\x10\x03\x12\x1d\n\x19\x44\x45\x43ISION_OUTCOME_REJECTED\x10\x04\x12\x1c\n\x18\x44\x45\x43ISION_OUTCOME_UNKNOWN\x10\x05\x32\xa7\x04\n\x0f\x44\x65\x63isionService\x12\x64\n\x0bGetDecision\x12!.takt.admin.v1.GetDecisionRequest\x1a\".takt.admin.v1.GetDecisionResponse\"\x0e\xda\x9a&\n\x08\x04*\x06tenant\x12v\n\x11GetDecisionCounts\x12\'.takt.admin.v1.GetDecisionCountsRequest\x1a(.takt.admin.v1.GetDecisionCountsResponse\"\x0e\xda\x9a&\n\x08\x04*\x06tenant\x12g\n\x0cListSegments\x12\".takt.admin.v1.ListSegmentsRequest\x1a#.takt.admin.v1.ListSegmentsResponse\"\x0e\xda\x9a&\n\x08\x04*\x06tenant\x12\x61\n\nGetSegment\x12 .takt.admin.v1.GetSegmentRequest\x1a!.takt.admin.v1.GetSegmentResponse\"\x0e\xda\x9a&\n\x08\x04*\x06tenant\x12j\n\rRetireSegment\x12#.takt.admin.v1.RetireSegmentRequest\x1a$.takt.admin.v1.RetireSegmentResponse\"\x0e\xda\x9a&\n\x10\x04*\x06tenantb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.decisions_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_SEGMENTSTATE']._serialized_start=2031
-  _globals['_SEGMENTSTATE']._serialized_end=2127
-  _globals['_DECISIONOUTCOME']._serialized_start=2130
-  _globals['_DECISIONOUTCOME']._serialized_end=2329
-  _globals['_SEGMENT']._serialized_start=114
-  _globals['_SEGMENT']._serialized_end=361
-  _globals['_TRACEDECISION']._serialized_start=364
-  _globals['_TRACEDECISION']._serialized_end=780
-  _globals['_DECISIONCOUNT']._serialized_start=782
-  _globals['_DECISIONCOUNT']._serialized_end=870
-  _globals['_POLICYDECISIONCOUNT']._serialized_start=873
-  _globals['_POLICYDECISIONCOUNT']._serialized_end=1027
-  _globals['_GETDECISIONREQUEST']._serialized_start=1029
-  _globals['_GETDECISIONREQUEST']._serialized_end=1083
-  _globals['_GETDECISIONRESPONSE']._serialized_start=1085
-  _globals['_GETDECISIONRESPONSE']._serialized_end=1154
-  _globals['_GETDECISIONCOUNTSREQUEST']._serialized_start=1156
-  _globals['_GETDECISIONCOUNTSREQUEST']._serialized_end=1198
-  _globals['_GETDECISIONCOUNTSRESPONSE']._serialized_start=1201
-  _globals['_GETDECISIONCOUNTSRESPONSE']._serialized_end=1345
-  _globals['_LISTSEGMENTSREQUEST']._serialized_start=1348
-  _globals['_LISTSEGMENTSREQUEST']._serialized_end=1618
-  _globals['_LISTSEGMENTSRESPONSE']._serialized_start=1620
-  _globals['_LISTSEGMENTSRESPONSE']._serialized_end=1709
-  _globals['_GETSEGMENTREQUEST']._serialized_start=1711
-  _globals['_GETSEGMENTREQUEST']._serialized_end=1763
-  _globals['_GETSEGMENTRESPONSE']._serialized_start=1765
-  _globals['_GETSEGMENTRESPONSE']._serialized_end=1826
-  _globals['_RETIRESEGMENTREQUEST']._serialized_start=1828
-  _globals['_RETIRESEGMENTREQUEST']._serialized_end=1922
-  _globals['_RETIRESEGMENTRESPONSE']._serialized_start=1924
-  _globals['_RETIRESEGMENTRESPONSE']._serialized_end=2029
-  _globals['_DECISIONSERVICE']._serialized_start=2332
-  _globals['_DECISIONSERVICE']._serialized_end=2803
+  _globals['_DECISIONSERVICE'].methods_by_name['GetDecision']._loaded_options = None
+  _globals['_DECISIONSERVICE'].methods_by_name['GetDecision']._serialized_options = b'\332\232&\n\010\004*\006tenant'
+  _globals['_DECISIONSERVICE'].methods_by_name['GetDecisionCounts']._loaded_options = None
+  _globals['_DECISIONSERVICE'].methods_by_name['GetDecisionCounts']._serialized_options = b'\332\232&\n\010\004*\006tenant'
+  _globals['_DECISIONSERVICE'].methods_by_name['ListSegments']._loaded_options = None
+  _globals['_DECISIONSERVICE'].methods_by_name['ListSegments']._serialized_options = b'\332\232&\n\010\004*\006tenant'
+  _globals['_DECISIONSERVICE'].methods_by_name['GetSegment']._loaded_options = None
+  _globals['_DECISIONSERVICE'].methods_by_name['GetSegment']._serialized_options = b'\332\232&\n\010\004*\006tenant'
+  _globals['_DECISIONSERVICE'].methods_by_name['RetireSegment']._loaded_options = None
+  _globals['_DECISIONSERVICE'].methods_by_name['RetireSegment']._serialized_options = b'\332\232&\n\020\004*\006tenant'
+  _globals['_SEGMENTSTATE']._serialized_start=2067
+  _globals['_SEGMENTSTATE']._serialized_end=2163
+  _globals['_DECISIONOUTCOME']._serialized_start=2166
+  _globals['_DECISIONOUTCOME']._serialized_end=2365
+  _globals['_SEGMENT']._serialized_start=150
+  _globals['_SEGMENT']._serialized_end=397
+  _globals['_TRACEDECISION']._serialized_start=400
+  _globals['_TRACEDECISION']._serialized_end=816
+  _globals['_DECISIONCOUNT']._serialized_start=818
+  _globals['_DECISIONCOUNT']._serialized_end=906
+  _globals['_POLICYDECISIONCOUNT']._serialized_start=909
+  _globals['_POLICYDECISIONCOUNT']._serialized_end=1063
+  _globals['_GETDECISIONREQUEST']._serialized_start=1065
+  _globals['_GETDECISIONREQUEST']._serialized_end=1119
+  _globals['_GETDECISIONRESPONSE']._serialized_start=1121
+  _globals['_GETDECISIONRESPONSE']._serialized_end=1190
+  _globals['_GETDECISIONCOUNTSREQUEST']._serialized_start=1192
+  _globals['_GETDECISIONCOUNTSREQUEST']._serialized_end=1234
+  _globals['_GETDECISIONCOUNTSRESPONSE']._serialized_start=1237
+  _globals['_GETDECISIONCOUNTSRESPONSE']._serialized_end=1381
+  _globals['_LISTSEGMENTSREQUEST']._serialized_start=1384
+  _globals['_LISTSEGMENTSREQUEST']._serialized_end=1654
+  _globals['_LISTSEGMENTSRESPONSE']._serialized_start=1656
+  _globals['_LISTSEGMENTSRESPONSE']._serialized_end=1745
+  _globals['_GETSEGMENTREQUEST']._serialized_start=1747
+  _globals['_GETSEGMENTREQUEST']._serialized_end=1799
+  _globals['_GETSEGMENTRESPONSE']._serialized_start=1801
+  _globals['_GETSEGMENTRESPONSE']._serialized_end=1862
+  _globals['_RETIRESEGMENTREQUEST']._serialized_start=1864
+  _globals['_RETIRESEGMENTREQUEST']._serialized_end=1958
+  _globals['_RETIRESEGMENTRESPONSE']._serialized_start=1960
+  _globals['_RETIRESEGMENTRESPONSE']._serialized_end=2065
+  _globals['_DECISIONSERVICE']._serialized_start=2368
+  _globals['_DECISIONSERVICE']._serialized_end=2919
 # @@protoc_insertion_point(module_scope)

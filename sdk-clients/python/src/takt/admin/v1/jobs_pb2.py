@@ -23,56 +23,73 @@ _sym_db = _symbol_database.Default()
 
 
 from takt.admin.v1 import common_pb2 as takt_dot_admin_dot_v1_dot_common__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.control.log.v1 import jobs_pb2 as takt_dot_control_dot_log_dot_v1_dot_jobs__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18takt/admin/v1/jobs.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\x1etakt/control/log/v1/jobs.proto\"\xaa\x03\n\x03Job\x12\x0b\n\x03job\x18\x01 \x01(\t\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12&\n\x05state\x18\x04 \x01(\x0e\x32\x17.takt.admin.v1.JobState\x12\r\n\x05\x62\x61tch\x18\x05 \x01(\t\x12\x10\n\x08priority\x18\x06 \x01(\r\x12\x30\n\x07payload\x18\x07 \x01(\x0b\x32\x1f.takt.control.log.v1.JobPayload\x12\x12\n\nnot_before\x18\x08 \x01(\x06\x12\x10\n\x08\x61ttempts\x18\t \x01(\r\x12\x14\n\x0cmax_attempts\x18\n \x01(\r\x12\x12\n\nplanned_at\x18\x0b \x01(\x06\x12\r\n\x05since\x18\x0c \x01(\x06\x12\r\n\x05\x65rror\x18\r \x01(\t\x12\x0e\n\x06worker\x18\x0e \x01(\t\x12\r\n\x05\x66\x65nce\x18\x0f \x01(\x04\x12\x12\n\nexpires_at\x18\x10 \x01(\x06\x12\x0c\n\x04\x64one\x18\x11 \x01(\x04\x12\r\n\x05total\x18\x12 \x01(\x04\x12.\n\x06result\x18\x13 \x01(\x0b\x32\x1e.takt.control.log.v1.JobResult\x12\x0f\n\x07version\x18\x14 \x01(\x04\"\x97\x01\n\x08JobDraft\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x30\n\x07payload\x18\x02 \x01(\x0b\x32\x1f.takt.control.log.v1.JobPayload\x12\r\n\x05\x62\x61tch\x18\x03 \x01(\t\x12\x10\n\x08priority\x18\x04 \x01(\r\x12\x12\n\nnot_before\x18\x05 \x01(\x06\x12\x14\n\x0cmax_attempts\x18\x06 \x01(\r\"\x1c\n\rGetJobRequest\x12\x0b\n\x03job\x18\x01 \x01(\t\"1\n\x0eGetJobResponse\x12\x1f\n\x03job\x18\x01 \x01(\x0b\x32\x12.takt.admin.v1.Job\"\x8f\x01\n\x0fListJobsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\'\n\x06states\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.JobState\x12\r\n\x05kinds\x18\x03 \x03(\t\x12\r\n\x05\x62\x61tch\x18\x04 \x01(\t\x12\x11\n\tpage_size\x18\x05 \x01(\r\x12\x12\n\npage_token\x18\x06 \x01(\t\"M\n\x10ListJobsResponse\x12 \n\x04jobs\x18\x01 \x03(\x0b\x32\x12.takt.admin.v1.Job\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"%\n\x13ListBacklogsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"@\n\x14ListBacklogsResponse\x12(\n\x08\x62\x61\x63klogs\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Backlog\"U\n\x07\x42\x61\x63klog\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0c\n\x04jobs\x18\x02 \x01(\x04\x12\x0e\n\x06\x62locks\x18\x03 \x01(\x04\x12\r\n\x05\x62ytes\x18\x04 \x01(\x04\x12\r\n\x05hours\x18\x05 \x01(\x04\"a\n\x11\x43reateJobsRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12%\n\x04jobs\x18\x02 \x03(\x0b\x32\x17.takt.admin.v1.JobDraft\"_\n\x12\x43reateJobsResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12 \n\x04jobs\x18\x02 \x03(\x0b\x32\x12.takt.admin.v1.Job\"\xb1\x01\n\x13RedactTracesRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x11\n\ttrace_ids\x18\x03 \x03(\t\x12\r\n\x05query\x18\x04 \x01(\t\x12\x12\n\ncount_only\x18\x05 \x01(\x08\x12\r\n\x05start\x18\x06 \x01(\x06\x12\x0b\n\x03\x65nd\x18\x07 \x01(\x06\x12\x11\n\there_only\x18\x08 \x01(\x08\"`\n\x14RedactTracesResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job\"\xc5\x01\n\x17RedactAttributesRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x12\n\nrule_names\x18\x03 \x03(\t\x12\r\n\x05rules\x18\x04 \x01(\t\x12\r\n\x05query\x18\x05 \x01(\t\x12\x12\n\ncount_only\x18\x06 \x01(\x08\x12\r\n\x05start\x18\x07 \x01(\x06\x12\x0b\n\x03\x65nd\x18\x08 \x01(\x06\x12\x11\n\there_only\x18\t \x01(\x08\"d\n\x18RedactAttributesResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job\"F\n\x10\x43\x61ncelJobRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0b\n\x03job\x18\x02 \x01(\t\"]\n\x11\x43\x61ncelJobResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job\"E\n\x0fRetryJobRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0b\n\x03job\x18\x02 \x01(\t\"\\\n\x10RetryJobResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job*\x97\x01\n\x08JobState\x12\x19\n\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x15\n\x11JOB_STATE_WAITING\x10\x01\x12\x14\n\x10JOB_STATE_LEASED\x10\x02\x12\x12\n\x0eJOB_STATE_DONE\x10\x03\x12\x16\n\x12JOB_STATE_POISONED\x10\x04\x12\x17\n\x13JOB_STATE_CANCELLED\x10\x05\x32\xa7\x05\n\nJobService\x12\x45\n\x06GetJob\x12\x1c.takt.admin.v1.GetJobRequest\x1a\x1d.takt.admin.v1.GetJobResponse\x12K\n\x08ListJobs\x12\x1e.takt.admin.v1.ListJobsRequest\x1a\x1f.takt.admin.v1.ListJobsResponse\x12W\n\x0cListBacklogs\x12\".takt.admin.v1.ListBacklogsRequest\x1a#.takt.admin.v1.ListBacklogsResponse\x12Q\n\nCreateJobs\x12 .takt.admin.v1.CreateJobsRequest\x1a!.takt.admin.v1.CreateJobsResponse\x12W\n\x0cRedactTraces\x12\".takt.admin.v1.RedactTracesRequest\x1a#.takt.admin.v1.RedactTracesResponse\x12\x63\n\x10RedactAttributes\x12&.takt.admin.v1.RedactAttributesRequest\x1a\'.takt.admin.v1.RedactAttributesResponse\x12N\n\tCancelJob\x12\x1f.takt.admin.v1.CancelJobRequest\x1a .takt.admin.v1.CancelJobResponse\x12K\n\x08RetryJob\x12\x1e.takt.admin.v1.RetryJobRequest\x1a\x1f.takt.admin.v1.RetryJobResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18takt/admin/v1/jobs.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\x1etakt/control/log/v1/jobs.proto\"\xaa\x03\n\x03Job\x12\x0b\n\x03job\x18\x01 \x01(\t\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12&\n\x05state\x18\x04 \x01(\x0e\x32\x17.takt.admin.v1.JobState\x12\r\n\x05\x62\x61tch\x18\x05 \x01(\t\x12\x10\n\x08priority\x18\x06 \x01(\r\x12\x30\n\x07payload\x18\x07 \x01(\x0b\x32\x1f.takt.control.log.v1.JobPayload\x12\x12\n\nnot_before\x18\x08 \x01(\x06\x12\x10\n\x08\x61ttempts\x18\t \x01(\r\x12\x14\n\x0cmax_attempts\x18\n \x01(\r\x12\x12\n\nplanned_at\x18\x0b \x01(\x06\x12\r\n\x05since\x18\x0c \x01(\x06\x12\r\n\x05\x65rror\x18\r \x01(\t\x12\x0e\n\x06worker\x18\x0e \x01(\t\x12\r\n\x05\x66\x65nce\x18\x0f \x01(\x04\x12\x12\n\nexpires_at\x18\x10 \x01(\x06\x12\x0c\n\x04\x64one\x18\x11 \x01(\x04\x12\r\n\x05total\x18\x12 \x01(\x04\x12.\n\x06result\x18\x13 \x01(\x0b\x32\x1e.takt.control.log.v1.JobResult\x12\x0f\n\x07version\x18\x14 \x01(\x04\"\x97\x01\n\x08JobDraft\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x30\n\x07payload\x18\x02 \x01(\x0b\x32\x1f.takt.control.log.v1.JobPayload\x12\r\n\x05\x62\x61tch\x18\x03 \x01(\t\x12\x10\n\x08priority\x18\x04 \x01(\r\x12\x12\n\nnot_before\x18\x05 \x01(\x06\x12\x14\n\x0cmax_attempts\x18\x06 \x01(\r\"\x1c\n\rGetJobRequest\x12\x0b\n\x03job\x18\x01 \x01(\t\"1\n\x0eGetJobResponse\x12\x1f\n\x03job\x18\x01 \x01(\x0b\x32\x12.takt.admin.v1.Job\"\x8f\x01\n\x0fListJobsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\'\n\x06states\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.JobState\x12\r\n\x05kinds\x18\x03 \x03(\t\x12\r\n\x05\x62\x61tch\x18\x04 \x01(\t\x12\x11\n\tpage_size\x18\x05 \x01(\r\x12\x12\n\npage_token\x18\x06 \x01(\t\"M\n\x10ListJobsResponse\x12 \n\x04jobs\x18\x01 \x03(\x0b\x32\x12.takt.admin.v1.Job\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"%\n\x13ListBacklogsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"@\n\x14ListBacklogsResponse\x12(\n\x08\x62\x61\x63klogs\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Backlog\"U\n\x07\x42\x61\x63klog\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0c\n\x04jobs\x18\x02 \x01(\x04\x12\x0e\n\x06\x62locks\x18\x03 \x01(\x04\x12\r\n\x05\x62ytes\x18\x04 \x01(\x04\x12\r\n\x05hours\x18\x05 \x01(\x04\"a\n\x11\x43reateJobsRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12%\n\x04jobs\x18\x02 \x03(\x0b\x32\x17.takt.admin.v1.JobDraft\"_\n\x12\x43reateJobsResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12 \n\x04jobs\x18\x02 \x03(\x0b\x32\x12.takt.admin.v1.Job\"\xb1\x01\n\x13RedactTracesRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x11\n\ttrace_ids\x18\x03 \x03(\t\x12\r\n\x05query\x18\x04 \x01(\t\x12\x12\n\ncount_only\x18\x05 \x01(\x08\x12\r\n\x05start\x18\x06 \x01(\x06\x12\x0b\n\x03\x65nd\x18\x07 \x01(\x06\x12\x11\n\there_only\x18\x08 \x01(\x08\"`\n\x14RedactTracesResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job\"\xc5\x01\n\x17RedactAttributesRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x12\n\nrule_names\x18\x03 \x03(\t\x12\r\n\x05rules\x18\x04 \x01(\t\x12\r\n\x05query\x18\x05 \x01(\t\x12\x12\n\ncount_only\x18\x06 \x01(\x08\x12\r\n\x05start\x18\x07 \x01(\x06\x12\x0b\n\x03\x65nd\x18\x08 \x01(\x06\x12\x11\n\there_only\x18\t \x01(\x08\"d\n\x18RedactAttributesResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job\"F\n\x10\x43\x61ncelJobRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0b\n\x03job\x18\x02 \x01(\t\"]\n\x11\x43\x61ncelJobResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job\"E\n\x0fRetryJobRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0b\n\x03job\x18\x02 \x01(\t\"\\\n\x10RetryJobResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\x1f\n\x03job\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Job*\x97\x01\n\x08JobState\x12\x19\n\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x15\n\x11JOB_STATE_WAITING\x10\x01\x12\x14\n\x10JOB_STATE_LEASED\x10\x02\x12\x12\n\x0eJOB_STATE_DONE\x10\x03\x12\x16\n\x12JOB_STATE_POISONED\x10\x04\x12\x17\n\x13JOB_STATE_CANCELLED\x10\x05\x32\x87\x06\n\nJobService\x12M\n\x06GetJob\x12\x1c.takt.admin.v1.GetJobRequest\x1a\x1d.takt.admin.v1.GetJobResponse\"\x06\xda\x9a&\x02\x08\x05\x12[\n\x08ListJobs\x12\x1e.takt.admin.v1.ListJobsRequest\x1a\x1f.takt.admin.v1.ListJobsResponse\"\x0e\xda\x9a&\n\x08\x05*\x06tenant\x12g\n\x0cListBacklogs\x12\".takt.admin.v1.ListBacklogsRequest\x1a#.takt.admin.v1.ListBacklogsResponse\"\x0e\xda\x9a&\n\x08\x05*\x06tenant\x12Y\n\nCreateJobs\x12 .takt.admin.v1.CreateJobsRequest\x1a!.takt.admin.v1.CreateJobsResponse\"\x06\xda\x9a&\x02\x10\x05\x12g\n\x0cRedactTraces\x12\".takt.admin.v1.RedactTracesRequest\x1a#.takt.admin.v1.RedactTracesResponse\"\x0e\xda\x9a&\n\x10\x05*\x06tenant\x12s\n\x10RedactAttributes\x12&.takt.admin.v1.RedactAttributesRequest\x1a\'.takt.admin.v1.RedactAttributesResponse\"\x0e\xda\x9a&\n\x10\x05*\x06tenant\x12V\n\tCancelJob\x12\x1f.takt.admin.v1.CancelJobRequest\x1a .takt.admin.v1.CancelJobResponse\"\x06\xda\x9a&\x02\x10\x05\x12S\n\x08RetryJob\x12\x1e.takt.admin.v1.RetryJobRequest\x1a\x1f.takt.admin.v1.RetryJobResponse\"\x06\xda\x9a&\x02\x10\x05\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.jobs_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_JOBSTATE']._serialized_start=2293
-  _globals['_JOBSTATE']._serialized_end=2444
-  _globals['_JOB']._serialized_start=104
-  _globals['_JOB']._serialized_end=530
-  _globals['_JOBDRAFT']._serialized_start=533
-  _globals['_JOBDRAFT']._serialized_end=684
-  _globals['_GETJOBREQUEST']._serialized_start=686
-  _globals['_GETJOBREQUEST']._serialized_end=714
-  _globals['_GETJOBRESPONSE']._serialized_start=716
-  _globals['_GETJOBRESPONSE']._serialized_end=765
-  _globals['_LISTJOBSREQUEST']._serialized_start=768
-  _globals['_LISTJOBSREQUEST']._serialized_end=911
-  _globals['_LISTJOBSRESPONSE']._serialized_start=913
-  _globals['_LISTJOBSRESPONSE']._serialized_end=990
-  _globals['_LISTBACKLOGSREQUEST']._serialized_start=992
-  _globals['_LISTBACKLOGSREQUEST']._serialized_end=1029
-  _globals['_LISTBACKLOGSRESPONSE']._serialized_start=1031
-  _globals['_LISTBACKLOGSRESPONSE']._serialized_end=1095
-  _globals['_BACKLOG']._serialized_start=1097
-  _globals['_BACKLOG']._serialized_end=1182
-  _globals['_CREATEJOBSREQUEST']._serialized_start=1184
-  _globals['_CREATEJOBSREQUEST']._serialized_end=1281
-  _globals['_CREATEJOBSRESPONSE']._serialized_start=1283
-  _globals['_CREATEJOBSRESPONSE']._serialized_end=1378
-  _globals['_REDACTTRACESREQUEST']._serialized_start=1381
-  _globals['_REDACTTRACESREQUEST']._serialized_end=1558
-  _globals['_REDACTTRACESRESPONSE']._serialized_start=1560
-  _globals['_REDACTTRACESRESPONSE']._serialized_end=1656
-  _globals['_REDACTATTRIBUTESREQUEST']._serialized_start=1659
-  _globals['_REDACTATTRIBUTESREQUEST']._serialized_end=1856
-  _globals['_REDACTATTRIBUTESRESPONSE']._serialized_start=1858
-  _globals['_REDACTATTRIBUTESRESPONSE']._serialized_end=1958
-  _globals['_CANCELJOBREQUEST']._serialized_start=1960
-  _globals['_CANCELJOBREQUEST']._serialized_end=2030
-  _globals['_CANCELJOBRESPONSE']._serialized_start=2032
-  _globals['_CANCELJOBRESPONSE']._serialized_end=2125
-  _globals['_RETRYJOBREQUEST']._serialized_start=2127
-  _globals['_RETRYJOBREQUEST']._serialized_end=2196
-  _globals['_RETRYJOBRESPONSE']._serialized_start=2198
-  _globals['_RETRYJOBRESPONSE']._serialized_end=2290
-  _globals['_JOBSERVICE']._serialized_start=2447
-  _globals['_JOBSERVICE']._serialized_end=3126
+  _globals['_JOBSERVICE'].methods_by_name['GetJob']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['GetJob']._serialized_options = b'\332\232&\002\010\005'
+  _globals['_JOBSERVICE'].methods_by_name['ListJobs']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['ListJobs']._serialized_options = b'\332\232&\n\010\005*\006tenant'
+  _globals['_JOBSERVICE'].methods_by_name['ListBacklogs']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['ListBacklogs']._serialized_options = b'\332\232&\n\010\005*\006tenant'
+  _globals['_JOBSERVICE'].methods_by_name['CreateJobs']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['CreateJobs']._serialized_options = b'\332\232&\002\020\005'
+  _globals['_JOBSERVICE'].methods_by_name['RedactTraces']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['RedactTraces']._serialized_options = b'\332\232&\n\020\005*\006tenant'
+  _globals['_JOBSERVICE'].methods_by_name['RedactAttributes']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['RedactAttributes']._serialized_options = b'\332\232&\n\020\005*\006tenant'
+  _globals['_JOBSERVICE'].methods_by_name['CancelJob']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['CancelJob']._serialized_options = b'\332\232&\002\020\005'
+  _globals['_JOBSERVICE'].methods_by_name['RetryJob']._loaded_options = None
+  _globals['_JOBSERVICE'].methods_by_name['RetryJob']._serialized_options = b'\332\232&\002\020\005'
+  _globals['_JOBSTATE']._serialized_start=2329
+  _globals['_JOBSTATE']._serialized_end=2480
+  _globals['_JOB']._serialized_start=140
+  _globals['_JOB']._serialized_end=566
+  _globals['_JOBDRAFT']._serialized_start=569
+  _globals['_JOBDRAFT']._serialized_end=720
+  _globals['_GETJOBREQUEST']._serialized_start=722
+  _globals['_GETJOBREQUEST']._serialized_end=750
+  _globals['_GETJOBRESPONSE']._serialized_start=752
+  _globals['_GETJOBRESPONSE']._serialized_end=801
+  _globals['_LISTJOBSREQUEST']._serialized_start=804
+  _globals['_LISTJOBSREQUEST']._serialized_end=947
+  _globals['_LISTJOBSRESPONSE']._serialized_start=949
+  _globals['_LISTJOBSRESPONSE']._serialized_end=1026
+  _globals['_LISTBACKLOGSREQUEST']._serialized_start=1028
+  _globals['_LISTBACKLOGSREQUEST']._serialized_end=1065
+  _globals['_LISTBACKLOGSRESPONSE']._serialized_start=1067
+  _globals['_LISTBACKLOGSRESPONSE']._serialized_end=1131
+  _globals['_BACKLOG']._serialized_start=1133
+  _globals['_BACKLOG']._serialized_end=1218
+  _globals['_CREATEJOBSREQUEST']._serialized_start=1220
+  _globals['_CREATEJOBSREQUEST']._serialized_end=1317
+  _globals['_CREATEJOBSRESPONSE']._serialized_start=1319
+  _globals['_CREATEJOBSRESPONSE']._serialized_end=1414
+  _globals['_REDACTTRACESREQUEST']._serialized_start=1417
+  _globals['_REDACTTRACESREQUEST']._serialized_end=1594
+  _globals['_REDACTTRACESRESPONSE']._serialized_start=1596
+  _globals['_REDACTTRACESRESPONSE']._serialized_end=1692
+  _globals['_REDACTATTRIBUTESREQUEST']._serialized_start=1695
+  _globals['_REDACTATTRIBUTESREQUEST']._serialized_end=1892
+  _globals['_REDACTATTRIBUTESRESPONSE']._serialized_start=1894
+  _globals['_REDACTATTRIBUTESRESPONSE']._serialized_end=1994
+  _globals['_CANCELJOBREQUEST']._serialized_start=1996
+  _globals['_CANCELJOBREQUEST']._serialized_end=2066
+  _globals['_CANCELJOBRESPONSE']._serialized_start=2068
+  _globals['_CANCELJOBRESPONSE']._serialized_end=2161
+  _globals['_RETRYJOBREQUEST']._serialized_start=2163
+  _globals['_RETRYJOBREQUEST']._serialized_end=2232
+  _globals['_RETRYJOBRESPONSE']._serialized_start=2234
+  _globals['_RETRYJOBRESPONSE']._serialized_end=2326
+  _globals['_JOBSERVICE']._serialized_start=2483
+  _globals['_JOBSERVICE']._serialized_end=3258
 # @@protoc_insertion_point(module_scope)

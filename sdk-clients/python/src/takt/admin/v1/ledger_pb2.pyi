@@ -1,4 +1,5 @@
 from takt.admin.v1 import common_pb2 as _common_pb2
+from takt.admin.v1 import method_options_pb2 as _method_options_pb2
 from takt.control.log.v1 import billing_unit_pb2 as _billing_unit_pb2
 from takt.control.log.v1 import ledger_pb2 as _ledger_pb2
 from google.protobuf.internal import containers as _containers

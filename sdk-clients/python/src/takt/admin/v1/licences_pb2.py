@@ -23,10 +23,11 @@ _sym_db = _symbol_database.Default()
 
 
 from takt.admin.v1 import common_pb2 as takt_dot_admin_dot_v1_dot_common__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.control.log.v1 import licences_pb2 as takt_dot_control_dot_log_dot_v1_dot_licences__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ctakt/admin/v1/licences.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/control/log/v1/licences.proto\"\xcc\x01\n\x07Licence\x12\x0f\n\x07licence\x18\x01 \x01(\t\x12\x32\n\x06\x63laims\x18\x02 \x01(\x0b\x32\".takt.control.log.v1.LicenceClaims\x12\x0f\n\x07signers\x18\x03 \x03(\t\x12\x36\n\x08standing\x18\x04 \x01(\x0e\x32$.takt.control.log.v1.LicenceStanding\x12\x10\n\x08\x61\x64\x64\x65\x64_at\x18\x05 \x01(\x06\x12\x10\n\x08\x65nvelope\x18\x06 \x01(\t\x12\x0f\n\x07version\x18\x07 \x01(\x04\"<\n\x13ListLicencesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\"Y\n\x14ListLicencesResponse\x12(\n\x08licences\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Licence\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"$\n\x11GetLicenceRequest\x12\x0f\n\x07licence\x18\x01 \x01(\t\"=\n\x12GetLicenceResponse\x12\'\n\x07licence\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Licence\"^\n\x11\x41\x64\x64LicenceRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x10\n\x08\x65nvelope\x18\x02 \x01(\t\x12\x10\n\x08replaces\x18\x03 \x01(\t\"f\n\x12\x41\x64\x64LicenceResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\'\n\x07licence\x18\x02 \x01(\x0b\x32\x16.takt.admin.v1.Licence\"^\n\x14RemoveLicenceRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0f\n\x07licence\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\"@\n\x15RemoveLicenceResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\"P\n\x15\x41\x64\x64RevocationsRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x10\n\x08\x65nvelope\x18\x02 \x01(\t\"P\n\x16\x41\x64\x64RevocationsResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\"\x19\n\x17GetLicenceStatusRequest\"\xb3\x02\n\x18GetLicenceStatusResponse\x12*\n\x05state\x18\x01 \x01(\x0e\x32\x1b.takt.admin.v1.LicenceState\x12\x10\n\x08\x65\x64itions\x18\x02 \x03(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x03 \x03(\t\x12\x43\n\x06limits\x18\x04 \x03(\x0b\x32\x33.takt.admin.v1.GetLicenceStatusResponse.LimitsEntry\x12\x15\n\rsupport_until\x18\x05 \x01(\x06\x12/\n\x08warnings\x18\x06 \x03(\x0b\x32\x1d.takt.admin.v1.LicenceWarning\x12\x0b\n\x03now\x18\x07 \x01(\x06\x1a-\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"j\n\x0eLicenceWarning\x12\x0f\n\x07licence\x18\x01 \x01(\t\x12\x36\n\x08standing\x18\x02 \x01(\x0e\x32$.takt.control.log.v1.LicenceStanding\x12\x0f\n\x07\x65xpires\x18\x03 \x01(\x06*\xb5\x01\n\x0cLicenceState\x12\x1d\n\x19LICENCE_STATE_UNSPECIFIED\x10\x00\x12\x1c\n\x18LICENCE_STATE_UNLICENSED\x10\x01\x12\x17\n\x13LICENCE_STATE_VALID\x10\x02\x12\x1a\n\x16LICENCE_STATE_EXPIRING\x10\x03\x12\x17\n\x13LICENCE_STATE_GRACE\x10\x04\x12\x1a\n\x16LICENCE_STATE_DEGRADED\x10\x05\x32\xaf\x04\n\x0eLicenceService\x12W\n\x0cListLicences\x12\".takt.admin.v1.ListLicencesRequest\x1a#.takt.admin.v1.ListLicencesResponse\x12Q\n\nGetLicence\x12 .takt.admin.v1.GetLicenceRequest\x1a!.takt.admin.v1.GetLicenceResponse\x12Q\n\nAddLicence\x12 .takt.admin.v1.AddLicenceRequest\x1a!.takt.admin.v1.AddLicenceResponse\x12Z\n\rRemoveLicence\x12#.takt.admin.v1.RemoveLicenceRequest\x1a$.takt.admin.v1.RemoveLicenceResponse\x12]\n\x0e\x41\x64\x64Revocations\x12$.takt.admin.v1.AddRevocationsRequest\x1a%.takt.admin.v1.AddRevocationsResponse\x12\x63\n\x10GetLicenceStatus\x12&.takt.admin.v1.GetLicenceStatusRequest\x1a\'.takt.admin.v1.GetLicenceStatusResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ctakt/admin/v1/licences.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a\"takt/control/log/v1/licences.proto\"\xcc\x01\n\x07Licence\x12\x0f\n\x07licence\x18\x01 \x01(\t\x12\x32\n\x06\x63laims\x18\x02 \x01(\x0b\x32\".takt.control.log.v1.LicenceClaims\x12\x0f\n\x07signers\x18\x03 \x03(\t\x12\x36\n\x08standing\x18\x04 \x01(\x0e\x32$.takt.control.log.v1.LicenceStanding\x12\x10\n\x08\x61\x64\x64\x65\x64_at\x18\x05 \x01(\x06\x12\x10\n\x08\x65nvelope\x18\x06 \x01(\t\x12\x0f\n\x07version\x18\x07 \x01(\x04\"<\n\x13ListLicencesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\"Y\n\x14ListLicencesResponse\x12(\n\x08licences\x18\x01 \x03(\x0b\x32\x16.takt.admin.v1.Licence\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"$\n\x11GetLicenceRequest\x12\x0f\n\x07licence\x18\x01 \x01(\t\"=\n\x12GetLicenceResponse\x12\'\n\x07licence\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Licence\"^\n\x11\x41\x64\x64LicenceRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x10\n\x08\x65nvelope\x18\x02 \x01(\t\x12\x10\n\x08replaces\x18\x03 \x01(\t\"f\n\x12\x41\x64\x64LicenceResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\'\n\x07licence\x18\x02 \x01(\x0b\x32\x16.takt.admin.v1.Licence\"^\n\x14RemoveLicenceRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0f\n\x07licence\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\"@\n\x15RemoveLicenceResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\"P\n\x15\x41\x64\x64RevocationsRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x10\n\x08\x65nvelope\x18\x02 \x01(\t\"P\n\x16\x41\x64\x64RevocationsResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\"\x19\n\x17GetLicenceStatusRequest\"\xb3\x02\n\x18GetLicenceStatusResponse\x12*\n\x05state\x18\x01 \x01(\x0e\x32\x1b.takt.admin.v1.LicenceState\x12\x10\n\x08\x65\x64itions\x18\x02 \x03(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x03 \x03(\t\x12\x43\n\x06limits\x18\x04 \x03(\x0b\x32\x33.takt.admin.v1.GetLicenceStatusResponse.LimitsEntry\x12\x15\n\rsupport_until\x18\x05 \x01(\x06\x12/\n\x08warnings\x18\x06 \x03(\x0b\x32\x1d.takt.admin.v1.LicenceWarning\x12\x0b\n\x03now\x18\x07 \x01(\x06\x1a-\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"j\n\x0eLicenceWarning\x12\x0f\n\x07licence\x18\x01 \x01(\t\x12\x36\n\x08standing\x18\x02 \x01(\x0e\x32$.takt.control.log.v1.LicenceStanding\x12\x0f\n\x07\x65xpires\x18\x03 \x01(\x06*\xb5\x01\n\x0cLicenceState\x12\x1d\n\x19LICENCE_STATE_UNSPECIFIED\x10\x00\x12\x1c\n\x18LICENCE_STATE_UNLICENSED\x10\x01\x12\x17\n\x13LICENCE_STATE_VALID\x10\x02\x12\x1a\n\x16LICENCE_STATE_EXPIRING\x10\x03\x12\x17\n\x13LICENCE_STATE_GRACE\x10\x04\x12\x1a\n\x16LICENCE_STATE_DEGRADED\x10\x05\x32\xdf\x04\n\x0eLicenceService\x12_\n\x0cListLicences\x12\".takt.admin.v1.ListLicencesRequest\x1a#.takt.admin.v1.ListLicencesResponse\"\x06\xda\x9a&\x02\x08\x07\x12Y\n\nGetLicence\x12 .takt.admin.v1.GetLicenceRequest\x1a!.takt.admin.v1.GetLicenceResponse\"\x06\xda\x9a&\x02\x08\x07\x12Y\n\nAddLicence\x12 .takt.admin.v1.AddLicenceRequest\x1a!.takt.admin.v1.AddLicenceResponse\"\x06\xda\x9a&\x02\x10\x07\x12\x62\n\rRemoveLicence\x12#.takt.admin.v1.RemoveLicenceRequest\x1a$.takt.admin.v1.RemoveLicenceResponse\"\x06\xda\x9a&\x02\x10\x07\x12\x65\n\x0e\x41\x64\x64Revocations\x12$.takt.admin.v1.AddRevocationsRequest\x1a%.takt.admin.v1.AddRevocationsResponse\"\x06\xda\x9a&\x02\x10\x07\x12k\n\x10GetLicenceStatus\x12&.takt.admin.v1.GetLicenceStatusRequest\x1a\'.takt.admin.v1.GetLicenceStatusResponse\"\x06\xda\x9a&\x02\x08\x07\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,38 +36,50 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_GETLICENCESTATUSRESPONSE_LIMITSENTRY']._loaded_options = None
   _globals['_GETLICENCESTATUSRESPONSE_LIMITSENTRY']._serialized_options = b'8\001'
-  _globals['_LICENCESTATE']._serialized_start=1544
-  _globals['_LICENCESTATE']._serialized_end=1725
-  _globals['_LICENCE']._serialized_start=112
-  _globals['_LICENCE']._serialized_end=316
-  _globals['_LISTLICENCESREQUEST']._serialized_start=318
-  _globals['_LISTLICENCESREQUEST']._serialized_end=378
-  _globals['_LISTLICENCESRESPONSE']._serialized_start=380
-  _globals['_LISTLICENCESRESPONSE']._serialized_end=469
-  _globals['_GETLICENCEREQUEST']._serialized_start=471
-  _globals['_GETLICENCEREQUEST']._serialized_end=507
-  _globals['_GETLICENCERESPONSE']._serialized_start=509
-  _globals['_GETLICENCERESPONSE']._serialized_end=570
-  _globals['_ADDLICENCEREQUEST']._serialized_start=572
-  _globals['_ADDLICENCEREQUEST']._serialized_end=666
-  _globals['_ADDLICENCERESPONSE']._serialized_start=668
-  _globals['_ADDLICENCERESPONSE']._serialized_end=770
-  _globals['_REMOVELICENCEREQUEST']._serialized_start=772
-  _globals['_REMOVELICENCEREQUEST']._serialized_end=866
-  _globals['_REMOVELICENCERESPONSE']._serialized_start=868
-  _globals['_REMOVELICENCERESPONSE']._serialized_end=932
-  _globals['_ADDREVOCATIONSREQUEST']._serialized_start=934
-  _globals['_ADDREVOCATIONSREQUEST']._serialized_end=1014
-  _globals['_ADDREVOCATIONSRESPONSE']._serialized_start=1016
-  _globals['_ADDREVOCATIONSRESPONSE']._serialized_end=1096
-  _globals['_GETLICENCESTATUSREQUEST']._serialized_start=1098
-  _globals['_GETLICENCESTATUSREQUEST']._serialized_end=1123
-  _globals['_GETLICENCESTATUSRESPONSE']._serialized_start=1126
-  _globals['_GETLICENCESTATUSRESPONSE']._serialized_end=1433
-  _globals['_GETLICENCESTATUSRESPONSE_LIMITSENTRY']._serialized_start=1388
-  _globals['_GETLICENCESTATUSRESPONSE_LIMITSENTRY']._serialized_end=1433
-  _globals['_LICENCEWARNING']._serialized_start=1435
-  _globals['_LICENCEWARNING']._serialized_end=1541
-  _globals['_LICENCESERVICE']._serialized_start=1728
-  _globals['_LICENCESERVICE']._serialized_end=2287
+  _globals['_LICENCESERVICE'].methods_by_name['ListLicences']._loaded_options = None
+  _globals['_LICENCESERVICE'].methods_by_name['ListLicences']._serialized_options = b'\332\232&\002\010\007'
+  _globals['_LICENCESERVICE'].methods_by_name['GetLicence']._loaded_options = None
+  _globals['_LICENCESERVICE'].methods_by_name['GetLicence']._serialized_options = b'\332\232&\002\010\007'
+  _globals['_LICENCESERVICE'].methods_by_name['AddLicence']._loaded_options = None
+  _globals['_LICENCESERVICE'].methods_by_name['AddLicence']._serialized_options = b'\332\232&\002\020\007'
+  _globals['_LICENCESERVICE'].methods_by_name['RemoveLicence']._loaded_options = None
+  _globals['_LICENCESERVICE'].methods_by_name['RemoveLicence']._serialized_options = b'\332\232&\002\020\007'
+  _globals['_LICENCESERVICE'].methods_by_name['AddRevocations']._loaded_options = None
+  _globals['_LICENCESERVICE'].methods_by_name['AddRevocations']._serialized_options = b'\332\232&\002\020\007'
+  _globals['_LICENCESERVICE'].methods_by_name['GetLicenceStatus']._loaded_options = None
+  _globals['_LICENCESERVICE'].methods_by_name['GetLicenceStatus']._serialized_options = b'\332\232&\002\010\007'
+  _globals['_LICENCESTATE']._serialized_start=1580
+  _globals['_LICENCESTATE']._serialized_end=1761
+  _globals['_LICENCE']._serialized_start=148
+  _globals['_LICENCE']._serialized_end=352
+  _globals['_LISTLICENCESREQUEST']._serialized_start=354
+  _globals['_LISTLICENCESREQUEST']._serialized_end=414
+  _globals['_LISTLICENCESRESPONSE']._serialized_start=416
+  _globals['_LISTLICENCESRESPONSE']._serialized_end=505
+  _globals['_GETLICENCEREQUEST']._serialized_start=507
+  _globals['_GETLICENCEREQUEST']._serialized_end=543
+  _globals['_GETLICENCERESPONSE']._serialized_start=545
+  _globals['_GETLICENCERESPONSE']._serialized_end=606
+  _globals['_ADDLICENCEREQUEST']._serialized_start=608
+  _globals['_ADDLICENCEREQUEST']._serialized_end=702
+  _globals['_ADDLICENCERESPONSE']._serialized_start=704
+  _globals['_ADDLICENCERESPONSE']._serialized_end=806
+  _globals['_REMOVELICENCEREQUEST']._serialized_start=808
+  _globals['_REMOVELICENCEREQUEST']._serialized_end=902
+  _globals['_REMOVELICENCERESPONSE']._serialized_start=904
+  _globals['_REMOVELICENCERESPONSE']._serialized_end=968
+  _globals['_ADDREVOCATIONSREQUEST']._serialized_start=970
+  _globals['_ADDREVOCATIONSREQUEST']._serialized_end=1050
+  _globals['_ADDREVOCATIONSRESPONSE']._serialized_start=1052
+  _globals['_ADDREVOCATIONSRESPONSE']._serialized_end=1132
+  _globals['_GETLICENCESTATUSREQUEST']._serialized_start=1134
+  _globals['_GETLICENCESTATUSREQUEST']._serialized_end=1159
+  _globals['_GETLICENCESTATUSRESPONSE']._serialized_start=1162
+  _globals['_GETLICENCESTATUSRESPONSE']._serialized_end=1469
+  _globals['_GETLICENCESTATUSRESPONSE_LIMITSENTRY']._serialized_start=1424
+  _globals['_GETLICENCESTATUSRESPONSE_LIMITSENTRY']._serialized_end=1469
+  _globals['_LICENCEWARNING']._serialized_start=1471
+  _globals['_LICENCEWARNING']._serialized_end=1577
+  _globals['_LICENCESERVICE']._serialized_start=1764
+  _globals['_LICENCESERVICE']._serialized_end=2371
 # @@protoc_insertion_point(module_scope)

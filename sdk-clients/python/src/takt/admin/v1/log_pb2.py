@@ -22,35 +22,44 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.admin.v1 import resources_pb2 as takt_dot_admin_dot_v1_dot_resources__pb2
 from takt.admin.v1 import subjects_pb2 as takt_dot_admin_dot_v1_dot_subjects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17takt/admin/v1/log.proto\x12\rtakt.admin.v1\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"t\n\x0eShowLogRequest\x12\x16\n\x0e\x61\x66ter_revision\x18\x01 \x01(\x04\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x0e\n\x06\x66ollow\x18\x04 \x01(\x08\";\n\x0fShowLogResponse\x12(\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x19.takt.admin.v1.AuditEntry\"g\n\tAtRequest\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x0c\n\x04name\x18\x04 \x01(\t\"X\n\nAtResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x12\n\ndecided_at\x18\x02 \x01(\x06\x12$\n\x06things\x18\x03 \x03(\x0b\x32\x14.takt.admin.v1.Thing\"Q\n\x05Thing\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\x1f\n\x03row\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Row\"\x83\x01\n\x0b\x44iffRequest\x12\x15\n\rfrom_revision\x18\x01 \x01(\x04\x12\x13\n\x0bto_revision\x18\x02 \x01(\x04\x12*\n\tresources\x18\x03 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x04 \x01(\t\x12\x0c\n\x04name\x18\x05 \x01(\t\"~\n\x0c\x44iffResponse\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\"\n\x06\x62\x65\x66ore\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Row\x12!\n\x05\x61\x66ter\x18\x03 \x01(\x0b\x32\x12.takt.admin.v1.Row\"\x0f\n\rBackupRequest\"\x1f\n\x0e\x42\x61\x63kupResponse\x12\r\n\x05piece\x18\x01 \x01(\x0c\x32\xa1\x02\n\nLogService\x12J\n\x07ShowLog\x12\x1d.takt.admin.v1.ShowLogRequest\x1a\x1e.takt.admin.v1.ShowLogResponse0\x01\x12;\n\x02\x41t\x12\x18.takt.admin.v1.AtRequest\x1a\x19.takt.admin.v1.AtResponse0\x01\x12\x41\n\x04\x44iff\x12\x1a.takt.admin.v1.DiffRequest\x1a\x1b.takt.admin.v1.DiffResponse0\x01\x12G\n\x06\x42\x61\x63kup\x12\x1c.takt.admin.v1.BackupRequest\x1a\x1d.takt.admin.v1.BackupResponse0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17takt/admin/v1/log.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1dtakt/admin/v1/resources.proto\x1a\x1ctakt/admin/v1/subjects.proto\"t\n\x0eShowLogRequest\x12\x16\n\x0e\x61\x66ter_revision\x18\x01 \x01(\x04\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x0e\n\x06\x66ollow\x18\x04 \x01(\x08\";\n\x0fShowLogResponse\x12(\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x19.takt.admin.v1.AuditEntry\"g\n\tAtRequest\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x0c\n\x04name\x18\x04 \x01(\t\"X\n\nAtResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x12\n\ndecided_at\x18\x02 \x01(\x06\x12$\n\x06things\x18\x03 \x03(\x0b\x32\x14.takt.admin.v1.Thing\"Q\n\x05Thing\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\x1f\n\x03row\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Row\"\x83\x01\n\x0b\x44iffRequest\x12\x15\n\rfrom_revision\x18\x01 \x01(\x04\x12\x13\n\x0bto_revision\x18\x02 \x01(\x04\x12*\n\tresources\x18\x03 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x04 \x01(\t\x12\x0c\n\x04name\x18\x05 \x01(\t\"~\n\x0c\x44iffResponse\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\"\n\x06\x62\x65\x66ore\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Row\x12!\n\x05\x61\x66ter\x18\x03 \x01(\x0b\x32\x12.takt.admin.v1.Row\"\x0f\n\rBackupRequest\"\x1f\n\x0e\x42\x61\x63kupResponse\x12\r\n\x05piece\x18\x01 \x01(\x0c\x32\xdd\x02\n\nLogService\x12^\n\x07ShowLog\x12\x1d.takt.admin.v1.ShowLogRequest\x1a\x1e.takt.admin.v1.ShowLogResponse\"\x12\xda\x9a&\n\x08\x02*\x06tenant\xe8\x9a&\x01\x30\x01\x12K\n\x02\x41t\x12\x18.takt.admin.v1.AtRequest\x1a\x19.takt.admin.v1.AtResponse\"\x0e\xda\x9a&\n\x08\x0c*\x06tenant0\x01\x12Q\n\x04\x44iff\x12\x1a.takt.admin.v1.DiffRequest\x1a\x1b.takt.admin.v1.DiffResponse\"\x0e\xda\x9a&\n\x08\x0c*\x06tenant0\x01\x12O\n\x06\x42\x61\x63kup\x12\x1c.takt.admin.v1.BackupRequest\x1a\x1d.takt.admin.v1.BackupResponse\"\x06\xda\x9a&\x02\x10\x08\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.log_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_SHOWLOGREQUEST']._serialized_start=103
-  _globals['_SHOWLOGREQUEST']._serialized_end=219
-  _globals['_SHOWLOGRESPONSE']._serialized_start=221
-  _globals['_SHOWLOGRESPONSE']._serialized_end=280
-  _globals['_ATREQUEST']._serialized_start=282
-  _globals['_ATREQUEST']._serialized_end=385
-  _globals['_ATRESPONSE']._serialized_start=387
-  _globals['_ATRESPONSE']._serialized_end=475
-  _globals['_THING']._serialized_start=477
-  _globals['_THING']._serialized_end=558
-  _globals['_DIFFREQUEST']._serialized_start=561
-  _globals['_DIFFREQUEST']._serialized_end=692
-  _globals['_DIFFRESPONSE']._serialized_start=694
-  _globals['_DIFFRESPONSE']._serialized_end=820
-  _globals['_BACKUPREQUEST']._serialized_start=822
-  _globals['_BACKUPREQUEST']._serialized_end=837
-  _globals['_BACKUPRESPONSE']._serialized_start=839
-  _globals['_BACKUPRESPONSE']._serialized_end=870
-  _globals['_LOGSERVICE']._serialized_start=873
-  _globals['_LOGSERVICE']._serialized_end=1162
+  _globals['_LOGSERVICE'].methods_by_name['ShowLog']._loaded_options = None
+  _globals['_LOGSERVICE'].methods_by_name['ShowLog']._serialized_options = b'\332\232&\n\010\002*\006tenant\350\232&\001'
+  _globals['_LOGSERVICE'].methods_by_name['At']._loaded_options = None
+  _globals['_LOGSERVICE'].methods_by_name['At']._serialized_options = b'\332\232&\n\010\014*\006tenant'
+  _globals['_LOGSERVICE'].methods_by_name['Diff']._loaded_options = None
+  _globals['_LOGSERVICE'].methods_by_name['Diff']._serialized_options = b'\332\232&\n\010\014*\006tenant'
+  _globals['_LOGSERVICE'].methods_by_name['Backup']._loaded_options = None
+  _globals['_LOGSERVICE'].methods_by_name['Backup']._serialized_options = b'\332\232&\002\020\010'
+  _globals['_SHOWLOGREQUEST']._serialized_start=139
+  _globals['_SHOWLOGREQUEST']._serialized_end=255
+  _globals['_SHOWLOGRESPONSE']._serialized_start=257
+  _globals['_SHOWLOGRESPONSE']._serialized_end=316
+  _globals['_ATREQUEST']._serialized_start=318
+  _globals['_ATREQUEST']._serialized_end=421
+  _globals['_ATRESPONSE']._serialized_start=423
+  _globals['_ATRESPONSE']._serialized_end=511
+  _globals['_THING']._serialized_start=513
+  _globals['_THING']._serialized_end=594
+  _globals['_DIFFREQUEST']._serialized_start=597
+  _globals['_DIFFREQUEST']._serialized_end=728
+  _globals['_DIFFRESPONSE']._serialized_start=730
+  _globals['_DIFFRESPONSE']._serialized_end=856
+  _globals['_BACKUPREQUEST']._serialized_start=858
+  _globals['_BACKUPREQUEST']._serialized_end=873
+  _globals['_BACKUPRESPONSE']._serialized_start=875
+  _globals['_BACKUPRESPONSE']._serialized_end=906
+  _globals['_LOGSERVICE']._serialized_start=909
+  _globals['_LOGSERVICE']._serialized_end=1258
 # @@protoc_insertion_point(module_scope)

@@ -23,45 +23,58 @@ _sym_db = _symbol_database.Default()
 
 
 from takt.admin.v1 import common_pb2 as takt_dot_admin_dot_v1_dot_common__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/nodes.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\"\xd9\x01\n\x04Node\x12\x0c\n\x04node\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12\'\n\x05state\x18\x03 \x01(\x0e\x32\x18.takt.admin.v1.NodeState\x12\r\n\x05roles\x18\x04 \x03(\t\x12\x0c\n\x04zone\x18\x05 \x01(\t\x12\r\n\x05\x62uild\x18\x06 \x01(\t\x12\x15\n\rfeature_level\x18\x07 \x01(\r\x12\x0f\n\x07\x61\x64\x64ress\x18\x08 \x01(\t\x12\r\n\x05since\x18\t \x01(\x06\x12\x11\n\tjoined_at\x18\n \x01(\x06\x12\x0f\n\x07version\x18\x0b \x01(\x04\"m\n\x05Lease\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x13\n\x0bincarnation\x18\x03 \x01(\x04\x12\r\n\x05\x66\x65nce\x18\x04 \x01(\x04\x12\x12\n\ngranted_at\x18\x05 \x01(\x06\x12\x0f\n\x07version\x18\x06 \x01(\x04\"\x1e\n\x0eGetNodeRequest\x12\x0c\n\x04node\x18\x01 \x01(\t\"4\n\x0fGetNodeResponse\x12!\n\x04node\x18\x01 \x01(\x0b\x32\x13.takt.admin.v1.Node\"\x7f\n\x10ListNodesRequest\x12(\n\x06states\x18\x01 \x03(\x0e\x32\x18.takt.admin.v1.NodeState\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\x0c\n\x04zone\x18\x03 \x01(\t\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\"P\n\x11ListNodesResponse\x12\"\n\x05nodes\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Node\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"G\n\x10\x44rainNodeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0c\n\x04node\x18\x02 \x01(\t\"_\n\x11\x44rainNodeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12!\n\x04node\x18\x02 \x01(\x0b\x32\x13.takt.admin.v1.Node\"H\n\x11ResumeNodeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0c\n\x04node\x18\x02 \x01(\t\"`\n\x12ResumeNodeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12!\n\x04node\x18\x02 \x01(\x0b\x32\x13.takt.admin.v1.Node\"H\n\x11\x46orgetNodeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0c\n\x04node\x18\x02 \x01(\t\"=\n\x12\x46orgetNodeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\"H\n\x11ListLeasesRequest\x12\x0c\n\x04node\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\"S\n\x12ListLeasesResponse\x12$\n\x06leases\x18\x01 \x03(\x0b\x32\x14.takt.admin.v1.Lease\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t*\x81\x01\n\tNodeState\x12\x1a\n\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n\x11NODE_STATE_JOINED\x10\x01\x12\x17\n\x13NODE_STATE_DRAINING\x10\x02\x12\x13\n\x0fNODE_STATE_LEFT\x10\x03\x12\x13\n\x0fNODE_STATE_LOST\x10\x04\x32\xf0\x03\n\x0bNodeService\x12H\n\x07GetNode\x12\x1d.takt.admin.v1.GetNodeRequest\x1a\x1e.takt.admin.v1.GetNodeResponse\x12N\n\tListNodes\x12\x1f.takt.admin.v1.ListNodesRequest\x1a .takt.admin.v1.ListNodesResponse\x12N\n\tDrainNode\x12\x1f.takt.admin.v1.DrainNodeRequest\x1a .takt.admin.v1.DrainNodeResponse\x12Q\n\nResumeNode\x12 .takt.admin.v1.ResumeNodeRequest\x1a!.takt.admin.v1.ResumeNodeResponse\x12Q\n\nForgetNode\x12 .takt.admin.v1.ForgetNodeRequest\x1a!.takt.admin.v1.ForgetNodeResponse\x12Q\n\nListLeases\x12 .takt.admin.v1.ListLeasesRequest\x1a!.takt.admin.v1.ListLeasesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19takt/admin/v1/nodes.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\"\xd9\x01\n\x04Node\x12\x0c\n\x04node\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12\'\n\x05state\x18\x03 \x01(\x0e\x32\x18.takt.admin.v1.NodeState\x12\r\n\x05roles\x18\x04 \x03(\t\x12\x0c\n\x04zone\x18\x05 \x01(\t\x12\r\n\x05\x62uild\x18\x06 \x01(\t\x12\x15\n\rfeature_level\x18\x07 \x01(\r\x12\x0f\n\x07\x61\x64\x64ress\x18\x08 \x01(\t\x12\r\n\x05since\x18\t \x01(\x06\x12\x11\n\tjoined_at\x18\n \x01(\x06\x12\x0f\n\x07version\x18\x0b \x01(\x04\"m\n\x05Lease\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x13\n\x0bincarnation\x18\x03 \x01(\x04\x12\r\n\x05\x66\x65nce\x18\x04 \x01(\x04\x12\x12\n\ngranted_at\x18\x05 \x01(\x06\x12\x0f\n\x07version\x18\x06 \x01(\x04\"\x1e\n\x0eGetNodeRequest\x12\x0c\n\x04node\x18\x01 \x01(\t\"4\n\x0fGetNodeResponse\x12!\n\x04node\x18\x01 \x01(\x0b\x32\x13.takt.admin.v1.Node\"\x7f\n\x10ListNodesRequest\x12(\n\x06states\x18\x01 \x03(\x0e\x32\x18.takt.admin.v1.NodeState\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\x0c\n\x04zone\x18\x03 \x01(\t\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\"P\n\x11ListNodesResponse\x12\"\n\x05nodes\x18\x01 \x03(\x0b\x32\x13.takt.admin.v1.Node\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"G\n\x10\x44rainNodeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0c\n\x04node\x18\x02 \x01(\t\"_\n\x11\x44rainNodeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12!\n\x04node\x18\x02 \x01(\x0b\x32\x13.takt.admin.v1.Node\"H\n\x11ResumeNodeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0c\n\x04node\x18\x02 \x01(\t\"`\n\x12ResumeNodeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12!\n\x04node\x18\x02 \x01(\x0b\x32\x13.takt.admin.v1.Node\"H\n\x11\x46orgetNodeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0c\n\x04node\x18\x02 \x01(\t\"=\n\x12\x46orgetNodeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\"H\n\x11ListLeasesRequest\x12\x0c\n\x04node\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\"S\n\x12ListLeasesResponse\x12$\n\x06leases\x18\x01 \x03(\x0b\x32\x14.takt.admin.v1.Lease\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t*\x81\x01\n\tNodeState\x12\x1a\n\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n\x11NODE_STATE_JOINED\x10\x01\x12\x17\n\x13NODE_STATE_DRAINING\x10\x02\x12\x13\n\x0fNODE_STATE_LEFT\x10\x03\x12\x13\n\x0fNODE_STATE_LOST\x10\x04\x32\xa0\x04\n\x0bNodeService\x12P\n\x07GetNode\x12\x1d.takt.admin.v1.GetNodeRequest\x1a\x1e.takt.admin.v1.GetNodeResponse\"\x06\xda\x9a&\x02\x08\t\x12V\n\tListNodes\x12\x1f.takt.admin.v1.ListNodesRequest\x1a .takt.admin.v1.ListNodesResponse\"\x06\xda\x9a&\x02\x08\t\x12V\n\tDrainNode\x12\x1f.takt.admin.v1.DrainNodeRequest\x1a .takt.admin.v1.DrainNodeResponse\"\x06\xda\x9a&\x02\x10\t\x12Y\n\nResumeNode\x12 .takt.admin.v1.ResumeNodeRequest\x1a!.takt.admin.v1.ResumeNodeResponse\"\x06\xda\x9a&\x02\x10\t\x12Y\n\nForgetNode\x12 .takt.admin.v1.ForgetNodeRequest\x1a!.takt.admin.v1.ForgetNodeResponse\"\x06\xda\x9a&\x02\x10\t\x12Y\n\nListLeases\x12 .takt.admin.v1.ListLeasesRequest\x1a!.takt.admin.v1.ListLeasesResponse\"\x06\xda\x9a&\x02\x08\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.nodes_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_NODESTATE']._serialized_start=1339
-  _globals['_NODESTATE']._serialized_end=1468
-  _globals['_NODE']._serialized_start=73
-  _globals['_NODE']._serialized_end=290
-  _globals['_LEASE']._serialized_start=292
-  _globals['_LEASE']._serialized_end=401
-  _globals['_GETNODEREQUEST']._serialized_start=403
-  _globals['_GETNODEREQUEST']._serialized_end=433
-  _globals['_GETNODERESPONSE']._serialized_start=435
-  _globals['_GETNODERESPONSE']._serialized_end=487
-  _globals['_LISTNODESREQUEST']._serialized_start=489
-  _globals['_LISTNODESREQUEST']._serialized_end=616
-  _globals['_LISTNODESRESPONSE']._serialized_start=618
-  _globals['_LISTNODESRESPONSE']._serialized_end=698
-  _globals['_DRAINNODEREQUEST']._serialized_start=700
-  _globals['_DRAINNODEREQUEST']._serialized_end=771
-  _globals['_DRAINNODERESPONSE']._serialized_start=773
-  _globals['_DRAINNODERESPONSE']._serialized_end=868
-  _globals['_RESUMENODEREQUEST']._serialized_start=870
-  _globals['_RESUMENODEREQUEST']._serialized_end=942
-  _globals['_RESUMENODERESPONSE']._serialized_start=944
-  _globals['_RESUMENODERESPONSE']._serialized_end=1040
-  _globals['_FORGETNODEREQUEST']._serialized_start=1042
-  _globals['_FORGETNODEREQUEST']._serialized_end=1114
-  _globals['_FORGETNODERESPONSE']._serialized_start=1116
-  _globals['_FORGETNODERESPONSE']._serialized_end=1177
-  _globals['_LISTLEASESREQUEST']._serialized_start=1179
-  _globals['_LISTLEASESREQUEST']._serialized_end=1251
-  _globals['_LISTLEASESRESPONSE']._serialized_start=1253
-  _globals['_LISTLEASESRESPONSE']._serialized_end=1336
-  _globals['_NODESERVICE']._serialized_start=1471
-  _globals['_NODESERVICE']._serialized_end=1967
+  _globals['_NODESERVICE'].methods_by_name['GetNode']._loaded_options = None
+  _globals['_NODESERVICE'].methods_by_name['GetNode']._serialized_options = b'\332\232&\002\010\t'
+  _globals['_NODESERVICE'].methods_by_name['ListNodes']._loaded_options = None
+  _globals['_NODESERVICE'].methods_by_name['ListNodes']._serialized_options = b'\332\232&\002\010\t'
+  _globals['_NODESERVICE'].methods_by_name['DrainNode']._loaded_options = None
+  _globals['_NODESERVICE'].methods_by_name['DrainNode']._serialized_options = b'\332\232&\002\020\t'
+  _globals['_NODESERVICE'].methods_by_name['ResumeNode']._loaded_options = None
+  _globals['_NODESERVICE'].methods_by_name['ResumeNode']._serialized_options = b'\332\232&\002\020\t'
+  _globals['_NODESERVICE'].methods_by_name['ForgetNode']._loaded_options = None
+  _globals['_NODESERVICE'].methods_by_name['ForgetNode']._serialized_options = b'\332\232&\002\020\t'
+  _globals['_NODESERVICE'].methods_by_name['ListLeases']._loaded_options = None
+  _globals['_NODESERVICE'].methods_by_name['ListLeases']._serialized_options = b'\332\232&\002\010\t'
+  _globals['_NODESTATE']._serialized_start=1375
+  _globals['_NODESTATE']._serialized_end=1504
+  _globals['_NODE']._serialized_start=109
+  _globals['_NODE']._serialized_end=326
+  _globals['_LEASE']._serialized_start=328
+  _globals['_LEASE']._serialized_end=437
+  _globals['_GETNODEREQUEST']._serialized_start=439
+  _globals['_GETNODEREQUEST']._serialized_end=469
+  _globals['_GETNODERESPONSE']._serialized_start=471
+  _globals['_GETNODERESPONSE']._serialized_end=523
+  _globals['_LISTNODESREQUEST']._serialized_start=525
+  _globals['_LISTNODESREQUEST']._serialized_end=652
+  _globals['_LISTNODESRESPONSE']._serialized_start=654
+  _globals['_LISTNODESRESPONSE']._serialized_end=734
+  _globals['_DRAINNODEREQUEST']._serialized_start=736
+  _globals['_DRAINNODEREQUEST']._serialized_end=807
+  _globals['_DRAINNODERESPONSE']._serialized_start=809
+  _globals['_DRAINNODERESPONSE']._serialized_end=904
+  _globals['_RESUMENODEREQUEST']._serialized_start=906
+  _globals['_RESUMENODEREQUEST']._serialized_end=978
+  _globals['_RESUMENODERESPONSE']._serialized_start=980
+  _globals['_RESUMENODERESPONSE']._serialized_end=1076
+  _globals['_FORGETNODEREQUEST']._serialized_start=1078
+  _globals['_FORGETNODEREQUEST']._serialized_end=1150
+  _globals['_FORGETNODERESPONSE']._serialized_start=1152
+  _globals['_FORGETNODERESPONSE']._serialized_end=1213
+  _globals['_LISTLEASESREQUEST']._serialized_start=1215
+  _globals['_LISTLEASESREQUEST']._serialized_end=1287
+  _globals['_LISTLEASESRESPONSE']._serialized_start=1289
+  _globals['_LISTLEASESRESPONSE']._serialized_end=1372
+  _globals['_NODESERVICE']._serialized_start=1507
+  _globals['_NODESERVICE']._serialized_end=2051
 # @@protoc_insertion_point(module_scope)

@@ -22,33 +22,40 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1etakt/admin/v1/operations.proto\x12\rtakt.admin.v1\"\xda\x01\n\tOperation\x12\x11\n\toperation\x18\x01 \x01(\t\x12*\n\x04kind\x18\x02 \x01(\x0e\x32\x1c.takt.admin.v1.OperationKind\x12,\n\x05state\x18\x03 \x01(\x0e\x32\x1d.takt.admin.v1.OperationState\x12\x0e\n\x06tenant\x18\x04 \x01(\t\x12\x12\n\nstarted_at\x18\x05 \x01(\x06\x12\x10\n\x08\x65nded_at\x18\x06 \x01(\x06\x12\x0c\n\x04\x64one\x18\x07 \x01(\x04\x12\r\n\x05total\x18\x08 \x01(\x04\x12\r\n\x05\x65rror\x18\t \x01(\t\"(\n\x13GetOperationRequest\x12\x11\n\toperation\x18\x01 \x01(\t\"C\n\x14GetOperationResponse\x12+\n\toperation\x18\x01 \x01(\x0b\x32\x18.takt.admin.v1.Operation\"\xaa\x01\n\x15ListOperationsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12+\n\x05kinds\x18\x02 \x03(\x0e\x32\x1c.takt.admin.v1.OperationKind\x12-\n\x06states\x18\x03 \x03(\x0e\x32\x1d.takt.admin.v1.OperationState\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\"_\n\x16ListOperationsResponse\x12,\n\noperations\x18\x01 \x03(\x0b\x32\x18.takt.admin.v1.Operation\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"G\n\x14WaitOperationRequest\x12\x11\n\toperation\x18\x01 \x01(\t\x12\x1c\n\x14timeout_milliseconds\x18\x02 \x01(\r\"D\n\x15WaitOperationResponse\x12+\n\toperation\x18\x01 \x01(\x0b\x32\x18.takt.admin.v1.Operation*\x8a\x01\n\rOperationKind\x12\x1e\n\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\"\n\x1eOPERATION_KIND_TENANT_DELETION\x10\x01\x12\x16\n\x12OPERATION_KIND_JOB\x10\x02\x12\x1d\n\x19OPERATION_KIND_NODE_DRAIN\x10\x03*\xa3\x01\n\x0eOperationState\x12\x1f\n\x1bOPERATION_STATE_UNSPECIFIED\x10\x00\x12\x1b\n\x17OPERATION_STATE_RUNNING\x10\x01\x12\x18\n\x14OPERATION_STATE_DONE\x10\x02\x12\x1a\n\x16OPERATION_STATE_FAILED\x10\x03\x12\x1d\n\x19OPERATION_STATE_CANCELLED\x10\x04\x32\xa6\x02\n\x10OperationService\x12W\n\x0cGetOperation\x12\".takt.admin.v1.GetOperationRequest\x1a#.takt.admin.v1.GetOperationResponse\x12]\n\x0eListOperations\x12$.takt.admin.v1.ListOperationsRequest\x1a%.takt.admin.v1.ListOperationsResponse\x12Z\n\rWaitOperation\x12#.takt.admin.v1.WaitOperationRequest\x1a$.takt.admin.v1.WaitOperationResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1etakt/admin/v1/operations.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\xda\x01\n\tOperation\x12\x11\n\toperation\x18\x01 \x01(\t\x12*\n\x04kind\x18\x02 \x01(\x0e\x32\x1c.takt.admin.v1.OperationKind\x12,\n\x05state\x18\x03 \x01(\x0e\x32\x1d.takt.admin.v1.OperationState\x12\x0e\n\x06tenant\x18\x04 \x01(\t\x12\x12\n\nstarted_at\x18\x05 \x01(\x06\x12\x10\n\x08\x65nded_at\x18\x06 \x01(\x06\x12\x0c\n\x04\x64one\x18\x07 \x01(\x04\x12\r\n\x05total\x18\x08 \x01(\x04\x12\r\n\x05\x65rror\x18\t \x01(\t\"(\n\x13GetOperationRequest\x12\x11\n\toperation\x18\x01 \x01(\t\"C\n\x14GetOperationResponse\x12+\n\toperation\x18\x01 \x01(\x0b\x32\x18.takt.admin.v1.Operation\"\xaa\x01\n\x15ListOperationsRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12+\n\x05kinds\x18\x02 \x03(\x0e\x32\x1c.takt.admin.v1.OperationKind\x12-\n\x06states\x18\x03 \x03(\x0e\x32\x1d.takt.admin.v1.OperationState\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\"_\n\x16ListOperationsResponse\x12,\n\noperations\x18\x01 \x03(\x0b\x32\x18.takt.admin.v1.Operation\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"G\n\x14WaitOperationRequest\x12\x11\n\toperation\x18\x01 \x01(\t\x12\x1c\n\x14timeout_milliseconds\x18\x02 \x01(\r\"D\n\x15WaitOperationResponse\x12+\n\toperation\x18\x01 \x01(\x0b\x32\x18.takt.admin.v1.Operation*\x8a\x01\n\rOperationKind\x12\x1e\n\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\"\n\x1eOPERATION_KIND_TENANT_DELETION\x10\x01\x12\x16\n\x12OPERATION_KIND_JOB\x10\x02\x12\x1d\n\x19OPERATION_KIND_NODE_DRAIN\x10\x03*\xa3\x01\n\x0eOperationState\x12\x1f\n\x1bOPERATION_STATE_UNSPECIFIED\x10\x00\x12\x1b\n\x17OPERATION_STATE_RUNNING\x10\x01\x12\x18\n\x14OPERATION_STATE_DONE\x10\x02\x12\x1a\n\x16OPERATION_STATE_FAILED\x10\x03\x12\x1d\n\x19OPERATION_STATE_CANCELLED\x10\x04\x32\xc6\x02\n\x10OperationService\x12_\n\x0cGetOperation\x12\".takt.admin.v1.GetOperationRequest\x1a#.takt.admin.v1.GetOperationResponse\"\x06\xda\x9a&\x02\x08\x0c\x12m\n\x0eListOperations\x12$.takt.admin.v1.ListOperationsRequest\x1a%.takt.admin.v1.ListOperationsResponse\"\x0e\xda\x9a&\n\x08\x0c*\x06tenant\x12\x62\n\rWaitOperation\x12#.takt.admin.v1.WaitOperationRequest\x1a$.takt.admin.v1.WaitOperationResponse\"\x06\xda\x9a&\x02\x08\x0c\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.operations_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_OPERATIONKIND']._serialized_start=795
-  _globals['_OPERATIONKIND']._serialized_end=933
-  _globals['_OPERATIONSTATE']._serialized_start=936
-  _globals['_OPERATIONSTATE']._serialized_end=1099
-  _globals['_OPERATION']._serialized_start=50
-  _globals['_OPERATION']._serialized_end=268
-  _globals['_GETOPERATIONREQUEST']._serialized_start=270
-  _globals['_GETOPERATIONREQUEST']._serialized_end=310
-  _globals['_GETOPERATIONRESPONSE']._serialized_start=312
-  _globals['_GETOPERATIONRESPONSE']._serialized_end=379
-  _globals['_LISTOPERATIONSREQUEST']._serialized_start=382
-  _globals['_LISTOPERATIONSREQUEST']._serialized_end=552
-  _globals['_LISTOPERATIONSRESPONSE']._serialized_start=554
-  _globals['_LISTOPERATIONSRESPONSE']._serialized_end=649
-  _globals['_WAITOPERATIONREQUEST']._serialized_start=651
-  _globals['_WAITOPERATIONREQUEST']._serialized_end=722
-  _globals['_WAITOPERATIONRESPONSE']._serialized_start=724
-  _globals['_WAITOPERATIONRESPONSE']._serialized_end=792
-  _globals['_OPERATIONSERVICE']._serialized_start=1102
-  _globals['_OPERATIONSERVICE']._serialized_end=1396
+  _globals['_OPERATIONSERVICE'].methods_by_name['GetOperation']._loaded_options = None
+  _globals['_OPERATIONSERVICE'].methods_by_name['GetOperation']._serialized_options = b'\332\232&\002\010\014'
+  _globals['_OPERATIONSERVICE'].methods_by_name['ListOperations']._loaded_options = None
+  _globals['_OPERATIONSERVICE'].methods_by_name['ListOperations']._serialized_options = b'\332\232&\n\010\014*\006tenant'
+  _globals['_OPERATIONSERVICE'].methods_by_name['WaitOperation']._loaded_options = None
+  _globals['_OPERATIONSERVICE'].methods_by_name['WaitOperation']._serialized_options = b'\332\232&\002\010\014'
+  _globals['_OPERATIONKIND']._serialized_start=831
+  _globals['_OPERATIONKIND']._serialized_end=969
+  _globals['_OPERATIONSTATE']._serialized_start=972
+  _globals['_OPERATIONSTATE']._serialized_end=1135
+  _globals['_OPERATION']._serialized_start=86
+  _globals['_OPERATION']._serialized_end=304
+  _globals['_GETOPERATIONREQUEST']._serialized_start=306
+  _globals['_GETOPERATIONREQUEST']._serialized_end=346
+  _globals['_GETOPERATIONRESPONSE']._serialized_start=348
+  _globals['_GETOPERATIONRESPONSE']._serialized_end=415
+  _globals['_LISTOPERATIONSREQUEST']._serialized_start=418
+  _globals['_LISTOPERATIONSREQUEST']._serialized_end=588
+  _globals['_LISTOPERATIONSRESPONSE']._serialized_start=590
+  _globals['_LISTOPERATIONSRESPONSE']._serialized_end=685
+  _globals['_WAITOPERATIONREQUEST']._serialized_start=687
+  _globals['_WAITOPERATIONREQUEST']._serialized_end=758
+  _globals['_WAITOPERATIONRESPONSE']._serialized_start=760
+  _globals['_WAITOPERATIONRESPONSE']._serialized_end=828
+  _globals['_OPERATIONSERVICE']._serialized_start=1138
+  _globals['_OPERATIONSERVICE']._serialized_end=1464
 # @@protoc_insertion_point(module_scope)

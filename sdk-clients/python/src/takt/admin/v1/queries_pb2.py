@@ -22,9 +22,10 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/queries.proto\x12\rtakt.admin.v1\"\xb6\x03\n\x0bQueryRecord\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\nstarted_at\x18\x02 \x01(\x06\x12\x13\n\x0b\x64uration_ns\x18\x03 \x01(\x04\x12\x0e\n\x06\x63\x61ller\x18\x04 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x05 \x01(\t\x12$\n\x03\x61pi\x18\x06 \x01(\x0e\x32\x17.takt.admin.v1.QueryApi\x12\x11\n\toperation\x18\x07 \x01(\t\x12\r\n\x05query\x18\x08 \x01(\t\x12>\n\nparameters\x18\t \x03(\x0b\x32*.takt.admin.v1.QueryRecord.ParametersEntry\x12\x0e\n\x06masked\x18\n \x01(\x08\x12\x12\n\nbytes_read\x18\x0b \x01(\x04\x12,\n\x07outcome\x18\x0c \x01(\x0e\x32\x1b.takt.admin.v1.QueryOutcome\x12\x0f\n\x07message\x18\r \x01(\t\x12\x14\n\x0ctenant_count\x18\x0e \x01(\r\x12\r\n\x05\x63ount\x18\x0f \x01(\x04\x12\x0e\n\x06tenant\x18\x10 \x01(\t\x1a\x31\n\x0fParametersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xd4\x01\n\x12ListQueriesRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x0e\n\x06\x63\x61ller\x18\x04 \x01(\t\x12,\n\x07outcome\x18\x05 \x01(\x0e\x32\x1b.takt.admin.v1.QueryOutcome\x12\x11\n\x04\x66rom\x18\x06 \x01(\x06H\x00\x88\x01\x01\x12\x0f\n\x02to\x18\x07 \x01(\x06H\x01\x88\x01\x01\x12\x15\n\rinclude_rules\x18\x08 \x01(\x08\x42\x07\n\x05_fromB\x05\n\x03_to\"\x8e\x01\n\x13ListQueriesResponse\x12+\n\x07queries\x18\x01 \x03(\x0b\x32\x1a.takt.admin.v1.QueryRecord\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\x12\x1a\n\x12unreadable_objects\x18\x04 \x01(\r\"+\n\x19ListRunningQueriesRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"q\n\x1aListRunningQueriesResponse\x12+\n\x07queries\x18\x01 \x03(\x0b\x32\x1a.takt.admin.v1.QueryRecord\x12\x0f\n\x07omitted\x18\x02 \x01(\r\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\"0\n\x12\x43\x61ncelQueryRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\"@\n\x13\x43\x61ncelQueryResponse\x12)\n\x05query\x18\x01 \x01(\x0b\x32\x1a.takt.admin.v1.QueryRecord*\x89\x01\n\x08QueryApi\x12\x19\n\x15QUERY_API_UNSPECIFIED\x10\x00\x12\x12\n\x0eQUERY_API_HTTP\x10\x01\x12\x12\n\x0eQUERY_API_GRPC\x10\x02\x12\x11\n\rQUERY_API_MCP\x10\x03\x12\x13\n\x0fQUERY_API_ADMIN\x10\x04\x12\x12\n\x0eQUERY_API_RULE\x10\x05*\x90\x02\n\x0cQueryOutcome\x12\x1d\n\x19QUERY_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n\x15QUERY_OUTCOME_RUNNING\x10\x01\x12\x1b\n\x17QUERY_OUTCOME_SUCCEEDED\x10\x02\x12\x19\n\x15QUERY_OUTCOME_INVALID\x10\x03\x12\x1a\n\x16QUERY_OUTCOME_REJECTED\x10\x04\x12\x18\n\x14QUERY_OUTCOME_FAILED\x10\x05\x12\x1b\n\x17QUERY_OUTCOME_TIMED_OUT\x10\x06\x12\x1b\n\x17QUERY_OUTCOME_CANCELLED\x10\x07\x12\x1e\n\x1aQUERY_OUTCOME_DISCONNECTED\x10\x08\x32\xa5\x02\n\x0cQueryService\x12T\n\x0bListQueries\x12!.takt.admin.v1.ListQueriesRequest\x1a\".takt.admin.v1.ListQueriesResponse\x12i\n\x12ListRunningQueries\x12(.takt.admin.v1.ListRunningQueriesRequest\x1a).takt.admin.v1.ListRunningQueriesResponse\x12T\n\x0b\x43\x61ncelQuery\x12!.takt.admin.v1.CancelQueryRequest\x1a\".takt.admin.v1.CancelQueryResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/queries.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\xb6\x03\n\x0bQueryRecord\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\nstarted_at\x18\x02 \x01(\x06\x12\x13\n\x0b\x64uration_ns\x18\x03 \x01(\x04\x12\x0e\n\x06\x63\x61ller\x18\x04 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x05 \x01(\t\x12$\n\x03\x61pi\x18\x06 \x01(\x0e\x32\x17.takt.admin.v1.QueryApi\x12\x11\n\toperation\x18\x07 \x01(\t\x12\r\n\x05query\x18\x08 \x01(\t\x12>\n\nparameters\x18\t \x03(\x0b\x32*.takt.admin.v1.QueryRecord.ParametersEntry\x12\x0e\n\x06masked\x18\n \x01(\x08\x12\x12\n\nbytes_read\x18\x0b \x01(\x04\x12,\n\x07outcome\x18\x0c \x01(\x0e\x32\x1b.takt.admin.v1.QueryOutcome\x12\x0f\n\x07message\x18\r \x01(\t\x12\x14\n\x0ctenant_count\x18\x0e \x01(\r\x12\r\n\x05\x63ount\x18\x0f \x01(\x04\x12\x0e\n\x06tenant\x18\x10 \x01(\t\x1a\x31\n\x0fParametersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xd4\x01\n\x12ListQueriesRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x0e\n\x06\x63\x61ller\x18\x04 \x01(\t\x12,\n\x07outcome\x18\x05 \x01(\x0e\x32\x1b.takt.admin.v1.QueryOutcome\x12\x11\n\x04\x66rom\x18\x06 \x01(\x06H\x00\x88\x01\x01\x12\x0f\n\x02to\x18\x07 \x01(\x06H\x01\x88\x01\x01\x12\x15\n\rinclude_rules\x18\x08 \x01(\x08\x42\x07\n\x05_fromB\x05\n\x03_to\"\x8e\x01\n\x13ListQueriesResponse\x12+\n\x07queries\x18\x01 \x03(\x0b\x32\x1a.takt.admin.v1.QueryRecord\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\x12\x1a\n\x12unreadable_objects\x18\x04 \x01(\r\"+\n\x19ListRunningQueriesRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\"q\n\x1aListRunningQueriesResponse\x12+\n\x07queries\x18\x01 \x03(\x0b\x32\x1a.takt.admin.v1.QueryRecord\x12\x0f\n\x07omitted\x18\x02 \x01(\r\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\"0\n\x12\x43\x61ncelQueryRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\"@\n\x13\x43\x61ncelQueryResponse\x12)\n\x05query\x18\x01 \x01(\x0b\x32\x1a.takt.admin.v1.QueryRecord*\x89\x01\n\x08QueryApi\x12\x19\n\x15QUERY_API_UNSPECIFIED\x10\x00\x12\x12\n\x0eQUERY_API_HTTP\x10\x01\x12\x12\n\x0eQUERY_API_GRPC\x10\x02\x12\x11\n\rQUERY_API_MCP\x10\x03\x12\x13\n\x0fQUERY_API_ADMIN\x10\x04\x12\x12\n\x0eQUERY_API_RULE\x10\x05*\x90\x02\n\x0cQueryOutcome\x12\x1d\n\x19QUERY_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n\x15QUERY_OUTCOME_RUNNING\x10\x01\x12\x1b\n\x17QUERY_OUTCOME_SUCCEEDED\x10\x02\x12\x19\n\x15QUERY_OUTCOME_INVALID\x10\x03\x12\x1a\n\x16QUERY_OUTCOME_REJECTED\x10\x04\x12\x18\n\x14QUERY_OUTCOME_FAILED\x10\x05\x12\x1b\n\x17QUERY_OUTCOME_TIMED_OUT\x10\x06\x12\x1b\n\x17QUERY_OUTCOME_CANCELLED\x10\x07\x12\x1e\n\x1aQUERY_OUTCOME_DISCONNECTED\x10\x08\x32\xd9\x02\n\x0cQueryService\x12\x64\n\x0bListQueries\x12!.takt.admin.v1.ListQueriesRequest\x1a\".takt.admin.v1.ListQueriesResponse\"\x0e\xda\x9a&\n\x08\x0b*\x06tenant\x12}\n\x12ListRunningQueries\x12(.takt.admin.v1.ListRunningQueriesRequest\x1a).takt.admin.v1.ListRunningQueriesResponse\"\x12\xda\x9a&\x0e\x08\x0b*\x06tenant@\x01H\x01\x12\x64\n\x0b\x43\x61ncelQuery\x12!.takt.admin.v1.CancelQueryRequest\x1a\".takt.admin.v1.CancelQueryResponse\"\x0e\xda\x9a&\n\x10\x0b*\x06tenantb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,26 +34,32 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_QUERYRECORD_PARAMETERSENTRY']._loaded_options = None
   _globals['_QUERYRECORD_PARAMETERSENTRY']._serialized_options = b'8\001'
-  _globals['_QUERYAPI']._serialized_start=1124
-  _globals['_QUERYAPI']._serialized_end=1261
-  _globals['_QUERYOUTCOME']._serialized_start=1264
-  _globals['_QUERYOUTCOME']._serialized_end=1536
-  _globals['_QUERYRECORD']._serialized_start=47
-  _globals['_QUERYRECORD']._serialized_end=485
-  _globals['_QUERYRECORD_PARAMETERSENTRY']._serialized_start=436
-  _globals['_QUERYRECORD_PARAMETERSENTRY']._serialized_end=485
-  _globals['_LISTQUERIESREQUEST']._serialized_start=488
-  _globals['_LISTQUERIESREQUEST']._serialized_end=700
-  _globals['_LISTQUERIESRESPONSE']._serialized_start=703
-  _globals['_LISTQUERIESRESPONSE']._serialized_end=845
-  _globals['_LISTRUNNINGQUERIESREQUEST']._serialized_start=847
-  _globals['_LISTRUNNINGQUERIESREQUEST']._serialized_end=890
-  _globals['_LISTRUNNINGQUERIESRESPONSE']._serialized_start=892
-  _globals['_LISTRUNNINGQUERIESRESPONSE']._serialized_end=1005
-  _globals['_CANCELQUERYREQUEST']._serialized_start=1007
-  _globals['_CANCELQUERYREQUEST']._serialized_end=1055
-  _globals['_CANCELQUERYRESPONSE']._serialized_start=1057
-  _globals['_CANCELQUERYRESPONSE']._serialized_end=1121
-  _globals['_QUERYSERVICE']._serialized_start=1539
-  _globals['_QUERYSERVICE']._serialized_end=1832
+  _globals['_QUERYSERVICE'].methods_by_name['ListQueries']._loaded_options = None
+  _globals['_QUERYSERVICE'].methods_by_name['ListQueries']._serialized_options = b'\332\232&\n\010\013*\006tenant'
+  _globals['_QUERYSERVICE'].methods_by_name['ListRunningQueries']._loaded_options = None
+  _globals['_QUERYSERVICE'].methods_by_name['ListRunningQueries']._serialized_options = b'\332\232&\016\010\013*\006tenant@\001H\001'
+  _globals['_QUERYSERVICE'].methods_by_name['CancelQuery']._loaded_options = None
+  _globals['_QUERYSERVICE'].methods_by_name['CancelQuery']._serialized_options = b'\332\232&\n\020\013*\006tenant'
+  _globals['_QUERYAPI']._serialized_start=1160
+  _globals['_QUERYAPI']._serialized_end=1297
+  _globals['_QUERYOUTCOME']._serialized_start=1300
+  _globals['_QUERYOUTCOME']._serialized_end=1572
+  _globals['_QUERYRECORD']._serialized_start=83
+  _globals['_QUERYRECORD']._serialized_end=521
+  _globals['_QUERYRECORD_PARAMETERSENTRY']._serialized_start=472
+  _globals['_QUERYRECORD_PARAMETERSENTRY']._serialized_end=521
+  _globals['_LISTQUERIESREQUEST']._serialized_start=524
+  _globals['_LISTQUERIESREQUEST']._serialized_end=736
+  _globals['_LISTQUERIESRESPONSE']._serialized_start=739
+  _globals['_LISTQUERIESRESPONSE']._serialized_end=881
+  _globals['_LISTRUNNINGQUERIESREQUEST']._serialized_start=883
+  _globals['_LISTRUNNINGQUERIESREQUEST']._serialized_end=926
+  _globals['_LISTRUNNINGQUERIESRESPONSE']._serialized_start=928
+  _globals['_LISTRUNNINGQUERIESRESPONSE']._serialized_end=1041
+  _globals['_CANCELQUERYREQUEST']._serialized_start=1043
+  _globals['_CANCELQUERYREQUEST']._serialized_end=1091
+  _globals['_CANCELQUERYRESPONSE']._serialized_start=1093
+  _globals['_CANCELQUERYRESPONSE']._serialized_end=1157
+  _globals['_QUERYSERVICE']._serialized_start=1575
+  _globals['_QUERYSERVICE']._serialized_end=1920
 # @@protoc_insertion_point(module_scope)

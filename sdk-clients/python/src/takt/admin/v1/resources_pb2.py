@@ -28,6 +28,7 @@ from takt.admin.v1 import decisions_pb2 as takt_dot_admin_dot_v1_dot_decisions__
 from takt.admin.v1 import jobs_pb2 as takt_dot_admin_dot_v1_dot_jobs__pb2
 from takt.admin.v1 import ledger_pb2 as takt_dot_admin_dot_v1_dot_ledger__pb2
 from takt.admin.v1 import licences_pb2 as takt_dot_admin_dot_v1_dot_licences__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.admin.v1 import nodes_pb2 as takt_dot_admin_dot_v1_dot_nodes__pb2
 from takt.admin.v1 import policies_pb2 as takt_dot_admin_dot_v1_dot_policies__pb2
 from takt.admin.v1 import ring_pb2 as takt_dot_admin_dot_v1_dot_ring__pb2
@@ -37,7 +38,7 @@ from takt.admin.v1 import tenants_pb2 as takt_dot_admin_dot_v1_dot_tenants__pb2
 from takt.control.log.v1 import log_pb2 as takt_dot_control_dot_log_dot_v1_dot_log__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/admin/v1/resources.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/access.proto\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/admin/v1/decisions.proto\x1a\x18takt/admin/v1/jobs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\x1ctakt/admin/v1/licences.proto\x1a\x19takt/admin/v1/nodes.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x18takt/admin/v1/ring.proto\x1a\x19takt/admin/v1/rules.proto\x1a\x1ctakt/admin/v1/subjects.proto\x1a\x1btakt/admin/v1/tenants.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xef\x07\n\x03Row\x12\'\n\x06tenant\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.TenantH\x00\x12\x32\n\toverrides\x18\x02 \x01(\x0b\x32\x1d.takt.admin.v1.OverridesLayerH\x00\x12.\n\npolicy_set\x18\x03 \x01(\x0b\x32\x18.takt.admin.v1.PolicySetH\x00\x12#\n\x04ring\x18\x04 \x01(\x0b\x32\x13.takt.admin.v1.RingH\x00\x12-\n\tpartition\x18\x05 \x01(\x0b\x32\x18.takt.admin.v1.PartitionH\x00\x12)\n\x07segment\x18\x06 \x01(\x0b\x32\x16.takt.admin.v1.SegmentH\x00\x12\x34\n\raccess_policy\x18\x07 \x01(\x0b\x32\x1b.takt.admin.v1.AccessPolicyH\x00\x12%\n\x05token\x18\x08 \x01(\x0b\x32\x14.takt.admin.v1.TokenH\x00\x12\x30\n\x0boidc_issuer\x18\t \x01(\x0b\x32\x19.takt.admin.v1.OidcIssuerH\x00\x12)\n\x07licence\x18\n \x01(\x0b\x32\x16.takt.admin.v1.LicenceH\x00\x12)\n\x07\x61\x63\x63ount\x18\x0b \x01(\x0b\x32\x16.takt.admin.v1.AccountH\x00\x12,\n\trate_card\x18\x0c \x01(\x0b\x32\x17.takt.admin.v1.RateCardH\x00\x12\'\n\x06\x63redit\x18\r \x01(\x0b\x32\x15.takt.admin.v1.CreditH\x00\x12/\n\ncommitment\x18\x0e \x01(\x0b\x32\x19.takt.admin.v1.CommitmentH\x00\x12)\n\x07invoice\x18\x0f \x01(\x0b\x32\x16.takt.admin.v1.InvoiceH\x00\x12!\n\x03job\x18\x10 \x01(\x0b\x32\x12.takt.admin.v1.JobH\x00\x12#\n\x04node\x18\x11 \x01(\x0b\x32\x13.takt.admin.v1.NodeH\x00\x12%\n\x05lease\x18\x12 \x01(\x0b\x32\x14.takt.admin.v1.LeaseH\x00\x12*\n\x07\x63luster\x18\x13 \x01(\x0b\x32\x17.takt.admin.v1.FoundingH\x00\x12.\n\nrule_group\x18\x14 \x01(\x0b\x32\x18.takt.admin.v1.RuleGroupH\x00\x12\x36\n\x0e\x61ttribute_rule\x18\x15 \x01(\x0b\x32\x1c.takt.admin.v1.AttributeRuleH\x00\x12:\n\x10rule_inheritance\x18\x16 \x01(\x0b\x32\x1e.takt.admin.v1.RuleInheritanceH\x00\x42\x05\n\x03row\"O\n\x08\x46ounding\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x12\n\nfounded_at\x18\x02 \x01(\x06\x12\r\n\x05level\x18\x03 \x01(\r\x12\x0f\n\x07version\x18\x04 \x01(\x04\"\x8b\x01\n\x0eOverridesLayer\x12\x39\n\x06values\x18\x01 \x03(\x0b\x32).takt.admin.v1.OverridesLayer.ValuesEntry\x12\x0f\n\x07version\x18\x02 \x01(\x04\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x82\x01\n\x0cWatchRequest\x12\x16\n\x0e\x61\x66ter_revision\x18\x01 \x01(\x04\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x10\n\x08\x66rom_now\x18\x05 \x01(\x08\"\x82\x01\n\rWatchResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x12\n\ndecided_at\x18\x02 \x01(\x06\x12\r\n\x05reset\x18\x03 \x01(\x08\x12\x0c\n\x04more\x18\x04 \x01(\x08\x12.\n\x07\x63hanges\x18\x05 \x03(\x0b\x32\x1d.takt.admin.v1.ResourceChange\"g\n\x0eResourceChange\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\x1f\n\x03row\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Row\x12\x0b\n\x03\x61ll\x18\x03 \x01(\x08\"\xdb\x01\n\x12ListHistoryRequest\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\x12\x14\n\x0cmin_revision\x18\x06 \x01(\x04\x12\x14\n\x0cmax_revision\x18\x07 \x01(\x04\x12\r\n\x05\x61\x63tor\x18\x08 \x01(\t\"Z\n\x13ListHistoryResponse\x12*\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x19.takt.admin.v1.AuditEntry\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xcb\x01\n\nAuditEntry\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\n\n\x02\x61t\x18\x02 \x01(\x06\x12\x11\n\tprincipal\x18\x03 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x04 \x01(\t\x12\x12\n\ncommand_id\x18\x05 \x01(\t\x12*\n\x06\x65vents\x18\x06 \x03(\x0b\x32\x1a.takt.control.log.v1.Event\x12\x11\n\tsentences\x18\x07 \x03(\t\x12(\n\x04undo\x18\x08 \x01(\x0b\x32\x1a.takt.admin.v1.Undoability\"X\n\x0bUndoability\x12)\n\x06status\x18\x01 \x01(\x0e\x32\x19.takt.admin.v1.UndoStatus\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0e\n\x06remedy\x18\x03 \x01(\t\"L\n\x11UndoChangeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x10\n\x08revision\x18\x02 \x01(\x04\"\x95\x01\n\x12UndoChangeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12(\n\x04undo\x18\x02 \x01(\x0b\x32\x1a.takt.admin.v1.Undoability\x12,\n\tconflicts\x18\x03 \x03(\x0b\x32\x19.takt.admin.v1.AuditEntry*\x91\x01\n\nUndoStatus\x12\x1b\n\x17UNDO_STATUS_UNSPECIFIED\x10\x00\x12\x18\n\x14UNDO_STATUS_POSSIBLE\x10\x01\x12\x18\n\x14UNDO_STATUS_CONFLICT\x10\x02\x12\x1a\n\x16UNDO_STATUS_IMPOSSIBLE\x10\x03\x12\x16\n\x12UNDO_STATUS_UNDONE\x10\x04\x32\x80\x02\n\x0fResourceService\x12\x44\n\x05Watch\x12\x1b.takt.admin.v1.WatchRequest\x1a\x1c.takt.admin.v1.WatchResponse0\x01\x12T\n\x0bListHistory\x12!.takt.admin.v1.ListHistoryRequest\x1a\".takt.admin.v1.ListHistoryResponse\x12Q\n\nUndoChange\x12 .takt.admin.v1.UndoChangeRequest\x1a!.takt.admin.v1.UndoChangeResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtakt/admin/v1/resources.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/access.proto\x1a\x1atakt/admin/v1/common.proto\x1a\x1dtakt/admin/v1/decisions.proto\x1a\x18takt/admin/v1/jobs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\x1ctakt/admin/v1/licences.proto\x1a\"takt/admin/v1/method_options.proto\x1a\x19takt/admin/v1/nodes.proto\x1a\x1ctakt/admin/v1/policies.proto\x1a\x18takt/admin/v1/ring.proto\x1a\x19takt/admin/v1/rules.proto\x1a\x1ctakt/admin/v1/subjects.proto\x1a\x1btakt/admin/v1/tenants.proto\x1a\x1dtakt/control/log/v1/log.proto\"\xef\x07\n\x03Row\x12\'\n\x06tenant\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.TenantH\x00\x12\x32\n\toverrides\x18\x02 \x01(\x0b\x32\x1d.takt.admin.v1.OverridesLayerH\x00\x12.\n\npolicy_set\x18\x03 \x01(\x0b\x32\x18.takt.admin.v1.PolicySetH\x00\x12#\n\x04ring\x18\x04 \x01(\x0b\x32\x13.takt.admin.v1.RingH\x00\x12-\n\tpartition\x18\x05 \x01(\x0b\x32\x18.takt.admin.v1.PartitionH\x00\x12)\n\x07segment\x18\x06 \x01(\x0b\x32\x16.takt.admin.v1.SegmentH\x00\x12\x34\n\raccess_policy\x18\x07 \x01(\x0b\x32\x1b.takt.admin.v1.AccessPolicyH\x00\x12%\n\x05token\x18\x08 \x01(\x0b\x32\x14.takt.admin.v1.TokenH\x00\x12\x30\n\x0boidc_issuer\x18\t \x01(\x0b\x32\x19.takt.admin.v1.OidcIssuerH\x00\x12)\n\x07licence\x18\n \x01(\x0b\x32\x16.takt.admin.v1.LicenceH\x00\x12)\n\x07\x61\x63\x63ount\x18\x0b \x01(\x0b\x32\x16.takt.admin.v1.AccountH\x00\x12,\n\trate_card\x18\x0c \x01(\x0b\x32\x17.takt.admin.v1.RateCardH\x00\x12\'\n\x06\x63redit\x18\r \x01(\x0b\x32\x15.takt.admin.v1.CreditH\x00\x12/\n\ncommitment\x18\x0e \x01(\x0b\x32\x19.takt.admin.v1.CommitmentH\x00\x12)\n\x07invoice\x18\x0f \x01(\x0b\x32\x16.takt.admin.v1.InvoiceH\x00\x12!\n\x03job\x18\x10 \x01(\x0b\x32\x12.takt.admin.v1.JobH\x00\x12#\n\x04node\x18\x11 \x01(\x0b\x32\x13.takt.admin.v1.NodeH\x00\x12%\n\x05lease\x18\x12 \x01(\x0b\x32\x14.takt.admin.v1.LeaseH\x00\x12*\n\x07\x63luster\x18\x13 \x01(\x0b\x32\x17.takt.admin.v1.FoundingH\x00\x12.\n\nrule_group\x18\x14 \x01(\x0b\x32\x18.takt.admin.v1.RuleGroupH\x00\x12\x36\n\x0e\x61ttribute_rule\x18\x15 \x01(\x0b\x32\x1c.takt.admin.v1.AttributeRuleH\x00\x12:\n\x10rule_inheritance\x18\x16 \x01(\x0b\x32\x1e.takt.admin.v1.RuleInheritanceH\x00\x42\x05\n\x03row\"O\n\x08\x46ounding\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x12\n\nfounded_at\x18\x02 \x01(\x06\x12\r\n\x05level\x18\x03 \x01(\r\x12\x0f\n\x07version\x18\x04 \x01(\x04\"\x8b\x01\n\x0eOverridesLayer\x12\x39\n\x06values\x18\x01 \x03(\x0b\x32).takt.admin.v1.OverridesLayer.ValuesEntry\x12\x0f\n\x07version\x18\x02 \x01(\x04\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x82\x01\n\x0cWatchRequest\x12\x16\n\x0e\x61\x66ter_revision\x18\x01 \x01(\x04\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x10\n\x08\x66rom_now\x18\x05 \x01(\x08\"\x82\x01\n\rWatchResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x12\n\ndecided_at\x18\x02 \x01(\x06\x12\r\n\x05reset\x18\x03 \x01(\x08\x12\x0c\n\x04more\x18\x04 \x01(\x08\x12.\n\x07\x63hanges\x18\x05 \x03(\x0b\x32\x1d.takt.admin.v1.ResourceChange\"g\n\x0eResourceChange\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12\x1f\n\x03row\x18\x02 \x01(\x0b\x32\x12.takt.admin.v1.Row\x12\x0b\n\x03\x61ll\x18\x03 \x01(\x08\"\xdb\x01\n\x12ListHistoryRequest\x12\'\n\x07subject\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Subject\x12*\n\tresources\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource\x12\x0e\n\x06tenant\x18\x03 \x01(\t\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\x12\x14\n\x0cmin_revision\x18\x06 \x01(\x04\x12\x14\n\x0cmax_revision\x18\x07 \x01(\x04\x12\r\n\x05\x61\x63tor\x18\x08 \x01(\t\"Z\n\x13ListHistoryResponse\x12*\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x19.takt.admin.v1.AuditEntry\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xcb\x01\n\nAuditEntry\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\n\n\x02\x61t\x18\x02 \x01(\x06\x12\x11\n\tprincipal\x18\x03 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x04 \x01(\t\x12\x12\n\ncommand_id\x18\x05 \x01(\t\x12*\n\x06\x65vents\x18\x06 \x03(\x0b\x32\x1a.takt.control.log.v1.Event\x12\x11\n\tsentences\x18\x07 \x03(\t\x12(\n\x04undo\x18\x08 \x01(\x0b\x32\x1a.takt.admin.v1.Undoability\"X\n\x0bUndoability\x12)\n\x06status\x18\x01 \x01(\x0e\x32\x19.takt.admin.v1.UndoStatus\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0e\n\x06remedy\x18\x03 \x01(\t\"L\n\x11UndoChangeRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x10\n\x08revision\x18\x02 \x01(\x04\"\x95\x01\n\x12UndoChangeResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome\x12(\n\x04undo\x18\x02 \x01(\x0b\x32\x1a.takt.admin.v1.Undoability\x12,\n\tconflicts\x18\x03 \x03(\x0b\x32\x19.takt.admin.v1.AuditEntry*\x91\x01\n\nUndoStatus\x12\x1b\n\x17UNDO_STATUS_UNSPECIFIED\x10\x00\x12\x18\n\x14UNDO_STATUS_POSSIBLE\x10\x01\x12\x18\n\x14UNDO_STATUS_CONFLICT\x10\x02\x12\x1a\n\x16UNDO_STATUS_IMPOSSIBLE\x10\x03\x12\x16\n\x12UNDO_STATUS_UNDONE\x10\x04\x32\xac\x02\n\x0fResourceService\x12X\n\x05Watch\x12\x1b.takt.admin.v1.WatchRequest\x1a\x1c.takt.admin.v1.WatchResponse\"\x12\xda\x9a&\n\x08\x0c*\x06tenant\xe8\x9a&\x01\x30\x01\x12\x64\n\x0bListHistory\x12!.takt.admin.v1.ListHistoryRequest\x1a\".takt.admin.v1.ListHistoryResponse\"\x0e\xda\x9a&\n\x08\x02*\x06tenant\x12Y\n\nUndoChange\x12 .takt.admin.v1.UndoChangeRequest\x1a!.takt.admin.v1.UndoChangeResponse\"\x06\xda\x9a&\x02\x10\x0c\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -46,34 +47,40 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_OVERRIDESLAYER_VALUESENTRY']._loaded_options = None
   _globals['_OVERRIDESLAYER_VALUESENTRY']._serialized_options = b'8\001'
-  _globals['_UNDOSTATUS']._serialized_start=2864
-  _globals['_UNDOSTATUS']._serialized_end=3009
-  _globals['_ROW']._serialized_start=420
-  _globals['_ROW']._serialized_end=1427
-  _globals['_FOUNDING']._serialized_start=1429
-  _globals['_FOUNDING']._serialized_end=1508
-  _globals['_OVERRIDESLAYER']._serialized_start=1511
-  _globals['_OVERRIDESLAYER']._serialized_end=1650
-  _globals['_OVERRIDESLAYER_VALUESENTRY']._serialized_start=1605
-  _globals['_OVERRIDESLAYER_VALUESENTRY']._serialized_end=1650
-  _globals['_WATCHREQUEST']._serialized_start=1653
-  _globals['_WATCHREQUEST']._serialized_end=1783
-  _globals['_WATCHRESPONSE']._serialized_start=1786
-  _globals['_WATCHRESPONSE']._serialized_end=1916
-  _globals['_RESOURCECHANGE']._serialized_start=1918
-  _globals['_RESOURCECHANGE']._serialized_end=2021
-  _globals['_LISTHISTORYREQUEST']._serialized_start=2024
-  _globals['_LISTHISTORYREQUEST']._serialized_end=2243
-  _globals['_LISTHISTORYRESPONSE']._serialized_start=2245
-  _globals['_LISTHISTORYRESPONSE']._serialized_end=2335
-  _globals['_AUDITENTRY']._serialized_start=2338
-  _globals['_AUDITENTRY']._serialized_end=2541
-  _globals['_UNDOABILITY']._serialized_start=2543
-  _globals['_UNDOABILITY']._serialized_end=2631
-  _globals['_UNDOCHANGEREQUEST']._serialized_start=2633
-  _globals['_UNDOCHANGEREQUEST']._serialized_end=2709
-  _globals['_UNDOCHANGERESPONSE']._serialized_start=2712
-  _globals['_UNDOCHANGERESPONSE']._serialized_end=2861
-  _globals['_RESOURCESERVICE']._serialized_start=3012
-  _globals['_RESOURCESERVICE']._serialized_end=3268
+  _globals['_RESOURCESERVICE'].methods_by_name['Watch']._loaded_options = None
+  _globals['_RESOURCESERVICE'].methods_by_name['Watch']._serialized_options = b'\332\232&\n\010\014*\006tenant\350\232&\001'
+  _globals['_RESOURCESERVICE'].methods_by_name['ListHistory']._loaded_options = None
+  _globals['_RESOURCESERVICE'].methods_by_name['ListHistory']._serialized_options = b'\332\232&\n\010\002*\006tenant'
+  _globals['_RESOURCESERVICE'].methods_by_name['UndoChange']._loaded_options = None
+  _globals['_RESOURCESERVICE'].methods_by_name['UndoChange']._serialized_options = b'\332\232&\002\020\014'
+  _globals['_UNDOSTATUS']._serialized_start=2900
+  _globals['_UNDOSTATUS']._serialized_end=3045
+  _globals['_ROW']._serialized_start=456
+  _globals['_ROW']._serialized_end=1463
+  _globals['_FOUNDING']._serialized_start=1465
+  _globals['_FOUNDING']._serialized_end=1544
+  _globals['_OVERRIDESLAYER']._serialized_start=1547
+  _globals['_OVERRIDESLAYER']._serialized_end=1686
+  _globals['_OVERRIDESLAYER_VALUESENTRY']._serialized_start=1641
+  _globals['_OVERRIDESLAYER_VALUESENTRY']._serialized_end=1686
+  _globals['_WATCHREQUEST']._serialized_start=1689
+  _globals['_WATCHREQUEST']._serialized_end=1819
+  _globals['_WATCHRESPONSE']._serialized_start=1822
+  _globals['_WATCHRESPONSE']._serialized_end=1952
+  _globals['_RESOURCECHANGE']._serialized_start=1954
+  _globals['_RESOURCECHANGE']._serialized_end=2057
+  _globals['_LISTHISTORYREQUEST']._serialized_start=2060
+  _globals['_LISTHISTORYREQUEST']._serialized_end=2279
+  _globals['_LISTHISTORYRESPONSE']._serialized_start=2281
+  _globals['_LISTHISTORYRESPONSE']._serialized_end=2371
+  _globals['_AUDITENTRY']._serialized_start=2374
+  _globals['_AUDITENTRY']._serialized_end=2577
+  _globals['_UNDOABILITY']._serialized_start=2579
+  _globals['_UNDOABILITY']._serialized_end=2667
+  _globals['_UNDOCHANGEREQUEST']._serialized_start=2669
+  _globals['_UNDOCHANGEREQUEST']._serialized_end=2745
+  _globals['_UNDOCHANGERESPONSE']._serialized_start=2748
+  _globals['_UNDOCHANGERESPONSE']._serialized_end=2897
+  _globals['_RESOURCESERVICE']._serialized_start=3048
+  _globals['_RESOURCESERVICE']._serialized_end=3348
 # @@protoc_insertion_point(module_scope)

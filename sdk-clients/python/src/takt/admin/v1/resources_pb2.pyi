@@ -4,6 +4,7 @@ from takt.admin.v1 import decisions_pb2 as _decisions_pb2
 from takt.admin.v1 import jobs_pb2 as _jobs_pb2
 from takt.admin.v1 import ledger_pb2 as _ledger_pb2
 from takt.admin.v1 import licences_pb2 as _licences_pb2
+from takt.admin.v1 import method_options_pb2 as _method_options_pb2
 from takt.admin.v1 import nodes_pb2 as _nodes_pb2
 from takt.admin.v1 import policies_pb2 as _policies_pb2
 from takt.admin.v1 import ring_pb2 as _ring_pb2

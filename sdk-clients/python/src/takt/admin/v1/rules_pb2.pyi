@@ -1,4 +1,5 @@
 from takt.admin.v1 import common_pb2 as _common_pb2
+from takt.admin.v1 import method_options_pb2 as _method_options_pb2
 from takt.admin.v1 import overrides_pb2 as _overrides_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor

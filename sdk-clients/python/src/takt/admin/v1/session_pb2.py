@@ -22,31 +22,38 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/session.proto\x12\rtakt.admin.v1\"\x0f\n\rWhoAmIRequest\"\xa7\x01\n\x0eWhoAmIResponse\x12\x11\n\tprincipal\x18\x01 \x01(\t\x12\x0b\n\x03may\x18\x02 \x03(\t\x12,\n\x07tenants\x18\x03 \x03(\x0b\x32\x1b.takt.admin.v1.TenantRights\x12\x13\n\x0bonly_tenant\x18\x04 \x01(\t\x12\x1d\n\x10max_token_expiry\x18\x05 \x01(\x06H\x00\x88\x01\x01\x42\x13\n\x11_max_token_expiry\"+\n\x0cTenantRights\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0b\n\x03may\x18\x02 \x03(\t\"\x14\n\x12ListSignInsRequest\">\n\x13ListSignInsResponse\x12\'\n\x08sign_ins\x18\x01 \x03(\x0b\x32\x15.takt.admin.v1.SignIn\"a\n\x06SignIn\x12\x0e\n\x06issuer\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x1e\n\x16\x61uthorization_endpoint\x18\x03 \x01(\t\x12\x11\n\tclient_id\x18\x04 \x01(\t\"`\n\x13\x45xchangeCodeRequest\x12\x0e\n\x06issuer\x18\x01 \x01(\t\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x15\n\rcode_verifier\x18\x03 \x01(\t\x12\x14\n\x0credirect_uri\x18\x04 \x01(\t\"%\n\x14\x45xchangeCodeResponse\x12\r\n\x05token\x18\x01 \x01(\t2\x86\x02\n\x0eSessionService\x12\x45\n\x06WhoAmI\x12\x1c.takt.admin.v1.WhoAmIRequest\x1a\x1d.takt.admin.v1.WhoAmIResponse\x12T\n\x0bListSignIns\x12!.takt.admin.v1.ListSignInsRequest\x1a\".takt.admin.v1.ListSignInsResponse\x12W\n\x0c\x45xchangeCode\x12\".takt.admin.v1.ExchangeCodeRequest\x1a#.takt.admin.v1.ExchangeCodeResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/session.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\"\x0f\n\rWhoAmIRequest\"\xa7\x01\n\x0eWhoAmIResponse\x12\x11\n\tprincipal\x18\x01 \x01(\t\x12\x0b\n\x03may\x18\x02 \x03(\t\x12,\n\x07tenants\x18\x03 \x03(\x0b\x32\x1b.takt.admin.v1.TenantRights\x12\x13\n\x0bonly_tenant\x18\x04 \x01(\t\x12\x1d\n\x10max_token_expiry\x18\x05 \x01(\x06H\x00\x88\x01\x01\x42\x13\n\x11_max_token_expiry\"+\n\x0cTenantRights\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0b\n\x03may\x18\x02 \x03(\t\"\x14\n\x12ListSignInsRequest\">\n\x13ListSignInsResponse\x12\'\n\x08sign_ins\x18\x01 \x03(\x0b\x32\x15.takt.admin.v1.SignIn\"a\n\x06SignIn\x12\x0e\n\x06issuer\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x1e\n\x16\x61uthorization_endpoint\x18\x03 \x01(\t\x12\x11\n\tclient_id\x18\x04 \x01(\t\"`\n\x13\x45xchangeCodeRequest\x12\x0e\n\x06issuer\x18\x01 \x01(\t\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x15\n\rcode_verifier\x18\x03 \x01(\t\x12\x14\n\x0credirect_uri\x18\x04 \x01(\t\"%\n\x14\x45xchangeCodeResponse\x12\r\n\x05token\x18\x01 \x01(\t2\x9e\x02\n\x0eSessionService\x12M\n\x06WhoAmI\x12\x1c.takt.admin.v1.WhoAmIRequest\x1a\x1d.takt.admin.v1.WhoAmIResponse\"\x06\xda\x9a&\x02 \x02\x12\\\n\x0bListSignIns\x12!.takt.admin.v1.ListSignInsRequest\x1a\".takt.admin.v1.ListSignInsResponse\"\x06\xda\x9a&\x02 \x01\x12_\n\x0c\x45xchangeCode\x12\".takt.admin.v1.ExchangeCodeRequest\x1a#.takt.admin.v1.ExchangeCodeResponse\"\x06\xda\x9a&\x02 \x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.session_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_WHOAMIREQUEST']._serialized_start=46
-  _globals['_WHOAMIREQUEST']._serialized_end=61
-  _globals['_WHOAMIRESPONSE']._serialized_start=64
-  _globals['_WHOAMIRESPONSE']._serialized_end=231
-  _globals['_TENANTRIGHTS']._serialized_start=233
-  _globals['_TENANTRIGHTS']._serialized_end=276
-  _globals['_LISTSIGNINSREQUEST']._serialized_start=278
-  _globals['_LISTSIGNINSREQUEST']._serialized_end=298
-  _globals['_LISTSIGNINSRESPONSE']._serialized_start=300
-  _globals['_LISTSIGNINSRESPONSE']._serialized_end=362
-  _globals['_SIGNIN']._serialized_start=364
-  _globals['_SIGNIN']._serialized_end=461
-  _globals['_EXCHANGECODEREQUEST']._serialized_start=463
-  _globals['_EXCHANGECODEREQUEST']._serialized_end=559
-  _globals['_EXCHANGECODERESPONSE']._serialized_start=561
-  _globals['_EXCHANGECODERESPONSE']._serialized_end=598
-  _globals['_SESSIONSERVICE']._serialized_start=601
-  _globals['_SESSIONSERVICE']._serialized_end=863
+  _globals['_SESSIONSERVICE'].methods_by_name['WhoAmI']._loaded_options = None
+  _globals['_SESSIONSERVICE'].methods_by_name['WhoAmI']._serialized_options = b'\332\232&\002 \002'
+  _globals['_SESSIONSERVICE'].methods_by_name['ListSignIns']._loaded_options = None
+  _globals['_SESSIONSERVICE'].methods_by_name['ListSignIns']._serialized_options = b'\332\232&\002 \001'
+  _globals['_SESSIONSERVICE'].methods_by_name['ExchangeCode']._loaded_options = None
+  _globals['_SESSIONSERVICE'].methods_by_name['ExchangeCode']._serialized_options = b'\332\232&\002 \001'
+  _globals['_WHOAMIREQUEST']._serialized_start=82
+  _globals['_WHOAMIREQUEST']._serialized_end=97
+  _globals['_WHOAMIRESPONSE']._serialized_start=100
+  _globals['_WHOAMIRESPONSE']._serialized_end=267
+  _globals['_TENANTRIGHTS']._serialized_start=269
+  _globals['_TENANTRIGHTS']._serialized_end=312
+  _globals['_LISTSIGNINSREQUEST']._serialized_start=314
+  _globals['_LISTSIGNINSREQUEST']._serialized_end=334
+  _globals['_LISTSIGNINSRESPONSE']._serialized_start=336
+  _globals['_LISTSIGNINSRESPONSE']._serialized_end=398
+  _globals['_SIGNIN']._serialized_start=400
+  _globals['_SIGNIN']._serialized_end=497
+  _globals['_EXCHANGECODEREQUEST']._serialized_start=499
+  _globals['_EXCHANGECODEREQUEST']._serialized_end=595
+  _globals['_EXCHANGECODERESPONSE']._serialized_start=597
+  _globals['_EXCHANGECODERESPONSE']._serialized_end=634
+  _globals['_SESSIONSERVICE']._serialized_start=637
+  _globals['_SESSIONSERVICE']._serialized_end=923
 # @@protoc_insertion_point(module_scope)

@@ -22,24 +22,29 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.admin.v1 import subjects_pb2 as takt_dot_admin_dot_v1_dot_subjects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atakt/admin/v1/status.proto\x12\rtakt.admin.v1\x1a\x1ctakt/admin/v1/subjects.proto\"\x12\n\x10GetStatusRequest\"\x85\x01\n\x11GetStatusResponse\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x13\n\x06leader\x18\x04 \x01(\x04H\x00\x88\x01\x01\x12\x0e\n\x06voters\x18\x05 \x03(\x04\x12\x12\n\ndecided_at\x18\x06 \x01(\x06\x42\t\n\x07_leader\"\x14\n\x12WatchStatusRequest\"Q\n\x13WatchStatusResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12(\n\x07\x63hanged\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource2\xb7\x01\n\rStatusService\x12N\n\tGetStatus\x12\x1f.takt.admin.v1.GetStatusRequest\x1a .takt.admin.v1.GetStatusResponse\x12V\n\x0bWatchStatus\x12!.takt.admin.v1.WatchStatusRequest\x1a\".takt.admin.v1.WatchStatusResponse0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atakt/admin/v1/status.proto\x12\rtakt.admin.v1\x1a\"takt/admin/v1/method_options.proto\x1a\x1ctakt/admin/v1/subjects.proto\"\x12\n\x10GetStatusRequest\"\x85\x01\n\x11GetStatusResponse\x12\x0c\n\x04node\x18\x01 \x01(\x04\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x13\n\x06leader\x18\x04 \x01(\x04H\x00\x88\x01\x01\x12\x0e\n\x06voters\x18\x05 \x03(\x04\x12\x12\n\ndecided_at\x18\x06 \x01(\x06\x42\t\n\x07_leader\"\x14\n\x12WatchStatusRequest\"Q\n\x13WatchStatusResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12(\n\x07\x63hanged\x18\x02 \x03(\x0e\x32\x17.takt.admin.v1.Resource2\xcb\x01\n\rStatusService\x12V\n\tGetStatus\x12\x1f.takt.admin.v1.GetStatusRequest\x1a .takt.admin.v1.GetStatusResponse\"\x06\xda\x9a&\x02\x08\x10\x12\x62\n\x0bWatchStatus\x12!.takt.admin.v1.WatchStatusRequest\x1a\".takt.admin.v1.WatchStatusResponse\"\n\xda\x9a&\x02\x08\x10\xe8\x9a&\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.status_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_GETSTATUSREQUEST']._serialized_start=75
-  _globals['_GETSTATUSREQUEST']._serialized_end=93
-  _globals['_GETSTATUSRESPONSE']._serialized_start=96
-  _globals['_GETSTATUSRESPONSE']._serialized_end=229
-  _globals['_WATCHSTATUSREQUEST']._serialized_start=231
-  _globals['_WATCHSTATUSREQUEST']._serialized_end=251
-  _globals['_WATCHSTATUSRESPONSE']._serialized_start=253
-  _globals['_WATCHSTATUSRESPONSE']._serialized_end=334
-  _globals['_STATUSSERVICE']._serialized_start=337
-  _globals['_STATUSSERVICE']._serialized_end=520
+  _globals['_STATUSSERVICE'].methods_by_name['GetStatus']._loaded_options = None
+  _globals['_STATUSSERVICE'].methods_by_name['GetStatus']._serialized_options = b'\332\232&\002\010\020'
+  _globals['_STATUSSERVICE'].methods_by_name['WatchStatus']._loaded_options = None
+  _globals['_STATUSSERVICE'].methods_by_name['WatchStatus']._serialized_options = b'\332\232&\002\010\020\350\232&\001'
+  _globals['_GETSTATUSREQUEST']._serialized_start=111
+  _globals['_GETSTATUSREQUEST']._serialized_end=129
+  _globals['_GETSTATUSRESPONSE']._serialized_start=132
+  _globals['_GETSTATUSRESPONSE']._serialized_end=265
+  _globals['_WATCHSTATUSREQUEST']._serialized_start=267
+  _globals['_WATCHSTATUSREQUEST']._serialized_end=287
+  _globals['_WATCHSTATUSRESPONSE']._serialized_start=289
+  _globals['_WATCHSTATUSRESPONSE']._serialized_end=370
+  _globals['_STATUSSERVICE']._serialized_start=373
+  _globals['_STATUSSERVICE']._serialized_end=576
 # @@protoc_insertion_point(module_scope)

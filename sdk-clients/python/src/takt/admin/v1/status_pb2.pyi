@@ -1,3 +1,4 @@
+from takt.admin.v1 import method_options_pb2 as _method_options_pb2
 from takt.admin.v1 import subjects_pb2 as _subjects_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor

@@ -24,23 +24,26 @@ _sym_db = _symbol_database.Default()
 
 from takt.admin.v1 import costs_pb2 as takt_dot_admin_dot_v1_dot_costs__pb2
 from takt.admin.v1 import ledger_pb2 as takt_dot_admin_dot_v1_dot_ledger__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/traffic.proto\x12\rtakt.admin.v1\x1a\x19takt/admin/v1/costs.proto\x1a\x1atakt/admin/v1/ledger.proto\"K\n\x12ListTrafficRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06tenant\x18\x03 \x01(\t\"t\n\x13ListTrafficResponse\x12-\n\x07tenants\x18\x01 \x03(\x0b\x32\x1c.takt.admin.v1.TenantTraffic\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\"\xfc\x01\n\rTenantTraffic\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x18\n\x10spans_per_second\x18\x02 \x01(\x01\x12\x18\n\x10\x62ytes_per_second\x18\x03 \x01(\x01\x12\x16\n\x0ereceived_spans\x18\x04 \x01(\x04\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12,\n\nrejections\x18\x06 \x03(\x0b\x32\x18.takt.admin.v1.Rejection\x12!\n\x04\x63ost\x18\x07 \x01(\x0b\x32\x13.takt.admin.v1.Cost\x12&\n\x07\x62udgets\x18\x08 \x03(\x0b\x32\x15.takt.admin.v1.Budget\"\x94\x01\n\tRejection\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\r\n\x05spans\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12\x10\n\x08requests\x18\x04 \x01(\x04\x12\x11\n\testimated\x18\x05 \x01(\x08\x12\x1a\n\x12uncounted_requests\x18\x06 \x01(\x04\x12\x18\n\x10last_rejected_at\x18\x07 \x01(\x06\x32\x66\n\x0eTrafficService\x12T\n\x0bListTraffic\x12!.takt.admin.v1.ListTrafficRequest\x1a\".takt.admin.v1.ListTrafficResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btakt/admin/v1/traffic.proto\x12\rtakt.admin.v1\x1a\x19takt/admin/v1/costs.proto\x1a\x1atakt/admin/v1/ledger.proto\x1a\"takt/admin/v1/method_options.proto\"K\n\x12ListTrafficRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\x12\x0e\n\x06tenant\x18\x03 \x01(\t\"t\n\x13ListTrafficResponse\x12-\n\x07tenants\x18\x01 \x03(\x0b\x32\x1c.takt.admin.v1.TenantTraffic\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x15\n\rmissing_nodes\x18\x03 \x03(\t\"\xfc\x01\n\rTenantTraffic\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x18\n\x10spans_per_second\x18\x02 \x01(\x01\x12\x18\n\x10\x62ytes_per_second\x18\x03 \x01(\x01\x12\x16\n\x0ereceived_spans\x18\x04 \x01(\x04\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12,\n\nrejections\x18\x06 \x03(\x0b\x32\x18.takt.admin.v1.Rejection\x12!\n\x04\x63ost\x18\x07 \x01(\x0b\x32\x13.takt.admin.v1.Cost\x12&\n\x07\x62udgets\x18\x08 \x03(\x0b\x32\x15.takt.admin.v1.Budget\"\x94\x01\n\tRejection\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\r\n\x05spans\x18\x02 \x01(\x04\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12\x10\n\x08requests\x18\x04 \x01(\x04\x12\x11\n\testimated\x18\x05 \x01(\x08\x12\x1a\n\x12uncounted_requests\x18\x06 \x01(\x04\x12\x18\n\x10last_rejected_at\x18\x07 \x01(\x06\x32x\n\x0eTrafficService\x12\x66\n\x0bListTraffic\x12!.takt.admin.v1.ListTrafficRequest\x1a\".takt.admin.v1.ListTrafficResponse\"\x10\xda\x9a&\x0c\x08\x06*\x06tenant@\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'takt.admin.v1.traffic_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_LISTTRAFFICREQUEST']._serialized_start=101
-  _globals['_LISTTRAFFICREQUEST']._serialized_end=176
-  _globals['_LISTTRAFFICRESPONSE']._serialized_start=178
-  _globals['_LISTTRAFFICRESPONSE']._serialized_end=294
-  _globals['_TENANTTRAFFIC']._serialized_start=297
-  _globals['_TENANTTRAFFIC']._serialized_end=549
-  _globals['_REJECTION']._serialized_start=552
-  _globals['_REJECTION']._serialized_end=700
-  _globals['_TRAFFICSERVICE']._serialized_start=702
-  _globals['_TRAFFICSERVICE']._serialized_end=804
+  _globals['_TRAFFICSERVICE'].methods_by_name['ListTraffic']._loaded_options = None
+  _globals['_TRAFFICSERVICE'].methods_by_name['ListTraffic']._serialized_options = b'\332\232&\014\010\006*\006tenant@\001'
+  _globals['_LISTTRAFFICREQUEST']._serialized_start=137
+  _globals['_LISTTRAFFICREQUEST']._serialized_end=212
+  _globals['_LISTTRAFFICRESPONSE']._serialized_start=214
+  _globals['_LISTTRAFFICRESPONSE']._serialized_end=330
+  _globals['_TENANTTRAFFIC']._serialized_start=333
+  _globals['_TENANTTRAFFIC']._serialized_end=585
+  _globals['_REJECTION']._serialized_start=588
+  _globals['_REJECTION']._serialized_end=736
+  _globals['_TRAFFICSERVICE']._serialized_start=738
+  _globals['_TRAFFICSERVICE']._serialized_end=858
 # @@protoc_insertion_point(module_scope)

@@ -1,5 +1,6 @@
 from takt.admin.v1 import costs_pb2 as _costs_pb2
 from takt.admin.v1 import ledger_pb2 as _ledger_pb2
+from takt.admin.v1 import method_options_pb2 as _method_options_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message

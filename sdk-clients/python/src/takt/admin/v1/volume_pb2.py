@@ -23,10 +23,11 @@ _sym_db = _symbol_database.Default()
 
 
 from takt.admin.v1 import common_pb2 as takt_dot_admin_dot_v1_dot_common__pb2
+from takt.admin.v1 import method_options_pb2 as takt_dot_admin_dot_v1_dot_method__options__pb2
 from takt.control.log.v1 import billing_unit_pb2 as takt_dot_control_dot_log_dot_v1_dot_billing__unit__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atakt/admin/v1/volume.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a&takt/control/log/v1/billing_unit.proto\"\x92\x01\n\x10GetVolumeRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x12\n\x05start\x18\x02 \x01(\x06H\x00\x88\x01\x01\x12\x10\n\x03\x65nd\x18\x03 \x01(\x06H\x01\x88\x01\x01\x12\x1f\n\x12utc_offset_minutes\x18\x04 \x01(\x11H\x02\x88\x01\x01\x42\x08\n\x06_startB\x06\n\x04_endB\x15\n\x13_utc_offset_minutes\"\xd7\x01\n\x11GetVolumeResponse\x12\x0f\n\x07summary\x18\x01 \x01(\t\x12+\n\x06\x63hange\x18\x02 \x01(\x0b\x32\x1b.takt.admin.v1.VolumeChange\x12*\n\x05hours\x18\x03 \x03(\x0b\x32\x1b.takt.admin.v1.HourlyVolume\x12\x31\n\tbreakdown\x18\x04 \x01(\x0b\x32\x1e.takt.admin.v1.VolumeBreakdown\x12\x14\n\x0cnames_hidden\x18\x05 \x01(\x08\x12\x0f\n\x07missing\x18\x06 \x03(\t\";\n\x0cHourlyVolume\x12\r\n\x05start\x18\x01 \x01(\x06\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12\r\n\x05spans\x18\x03 \x01(\x04\"v\n\x0cVolumeChange\x12\r\n\x05since\x18\x01 \x01(\x06\x12\x12\n\x05until\x18\x02 \x01(\x06H\x00\x88\x01\x01\x12\r\n\x05ratio\x18\x03 \x01(\x01\x12*\n\x06\x63\x61uses\x18\x04 \x03(\x0b\x32\x1a.takt.admin.v1.VolumeCauseB\x08\n\x06_until\"\xc4\x01\n\x0bVolumeCause\x12,\n\x04kind\x18\x01 \x01(\x0e\x32\x1e.takt.admin.v1.VolumeCauseKind\x12\x0e\n\x06is_new\x18\x02 \x01(\x08\x12\x0f\n\x07service\x18\x03 \x01(\t\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\x11\n\tspan_name\x18\x05 \x01(\t\x12\x11\n\tattribute\x18\x06 \x01(\t\x12\x17\n\x0fshare_of_change\x18\x07 \x01(\x01\x12\x16\n\x0eshare_of_bytes\x18\x08 \x01(\x01\"\xbf\x01\n\x0fVolumeBreakdown\x12\r\n\x05start\x18\x01 \x01(\x06\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x06\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12*\n\x08services\x18\x04 \x03(\x0b\x32\x18.takt.admin.v1.VolumeRow\x12\'\n\x05spans\x18\x05 \x03(\x0b\x32\x18.takt.admin.v1.VolumeRow\x12,\n\nattributes\x18\x06 \x03(\x0b\x32\x18.takt.admin.v1.VolumeRow\"`\n\tVolumeRow\x12\x0f\n\x07service\x18\x01 \x01(\t\x12\x11\n\tspan_name\x18\x02 \x01(\t\x12\x11\n\tattribute\x18\x03 \x01(\t\x12\r\n\x05\x62ytes\x18\x04 \x01(\x04\x12\r\n\x05share\x18\x05 \x01(\x01\"\\\n\x13ListRemediesRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0f\n\x07service\x18\x02 \x01(\t\x12\x11\n\tspan_name\x18\x03 \x01(\t\x12\x11\n\tattribute\x18\x04 \x01(\t\"P\n\x14ListRemediesResponse\x12\'\n\x08remedies\x18\x01 \x03(\x0b\x32\x15.takt.admin.v1.Remedy\x12\x0f\n\x07missing\x18\x02 \x03(\t\"\xb1\x01\n\x06Remedy\x12\x13\n\x0b\x64\x65scription\x18\x01 \x01(\t\x12\x16\n\x0e\x61ttribute_rule\x18\x02 \x01(\t\x12<\n\x0fsampling_action\x18\x03 \x01(\x0e\x32#.takt.admin.v1.SamplingRemedyAction\x12\x0f\n\x07\x61pplied\x18\x04 \x01(\x08\x12+\n\x06saving\x18\x05 \x01(\x0b\x32\x1b.takt.admin.v1.RemedySaving\"\x86\x01\n\x0cRemedySaving\x12\x16\n\x0ereceived_bytes\x18\x01 \x01(\x04\x12\x12\n\nkept_bytes\x18\x02 \x01(\x04\x12\r\n\x05share\x18\x03 \x01(\x01\x12\x10\n\x08\x63urrency\x18\x04 \x01(\t\x12\x14\n\x06\x61mount\x18\x05 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x12\x13\n\x0bzero_reason\x18\x06 \x01(\t\"\xac\x01\n\x1a\x41pplySamplingRemedyRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0f\n\x07service\x18\x03 \x01(\t\x12\x11\n\tspan_name\x18\x04 \x01(\t\x12\x33\n\x06\x61\x63tion\x18\x05 \x01(\x0e\x32#.takt.admin.v1.SamplingRemedyAction\"F\n\x1b\x41pplySamplingRemedyResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome*\xcd\x01\n\x0fVolumeCauseKind\x12!\n\x1dVOLUME_CAUSE_KIND_UNSPECIFIED\x10\x00\x12\x1d\n\x19VOLUME_CAUSE_KIND_SERVICE\x10\x01\x12\x1a\n\x16VOLUME_CAUSE_KIND_SPAN\x10\x02\x12\x1f\n\x1bVOLUME_CAUSE_KIND_ATTRIBUTE\x10\x03\x12\x1e\n\x1aVOLUME_CAUSE_KIND_REQUESTS\x10\x04\x12\x1b\n\x17VOLUME_CAUSE_KIND_OTHER\x10\x05*\x82\x01\n\x14SamplingRemedyAction\x12&\n\"SAMPLING_REMEDY_ACTION_UNSPECIFIED\x10\x00\x12!\n\x1dSAMPLING_REMEDY_ACTION_SAMPLE\x10\x01\x12\x1f\n\x1bSAMPLING_REMEDY_ACTION_DROP\x10\x02\x32\xa6\x02\n\rVolumeService\x12N\n\tGetVolume\x12\x1f.takt.admin.v1.GetVolumeRequest\x1a .takt.admin.v1.GetVolumeResponse\x12W\n\x0cListRemedies\x12\".takt.admin.v1.ListRemediesRequest\x1a#.takt.admin.v1.ListRemediesResponse\x12l\n\x13\x41pplySamplingRemedy\x12).takt.admin.v1.ApplySamplingRemedyRequest\x1a*.takt.admin.v1.ApplySamplingRemedyResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atakt/admin/v1/volume.proto\x12\rtakt.admin.v1\x1a\x1atakt/admin/v1/common.proto\x1a\"takt/admin/v1/method_options.proto\x1a&takt/control/log/v1/billing_unit.proto\"\x92\x01\n\x10GetVolumeRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x12\n\x05start\x18\x02 \x01(\x06H\x00\x88\x01\x01\x12\x10\n\x03\x65nd\x18\x03 \x01(\x06H\x01\x88\x01\x01\x12\x1f\n\x12utc_offset_minutes\x18\x04 \x01(\x11H\x02\x88\x01\x01\x42\x08\n\x06_startB\x06\n\x04_endB\x15\n\x13_utc_offset_minutes\"\xd7\x01\n\x11GetVolumeResponse\x12\x0f\n\x07summary\x18\x01 \x01(\t\x12+\n\x06\x63hange\x18\x02 \x01(\x0b\x32\x1b.takt.admin.v1.VolumeChange\x12*\n\x05hours\x18\x03 \x03(\x0b\x32\x1b.takt.admin.v1.HourlyVolume\x12\x31\n\tbreakdown\x18\x04 \x01(\x0b\x32\x1e.takt.admin.v1.VolumeBreakdown\x12\x14\n\x0cnames_hidden\x18\x05 \x01(\x08\x12\x0f\n\x07missing\x18\x06 \x03(\t\";\n\x0cHourlyVolume\x12\r\n\x05start\x18\x01 \x01(\x06\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12\r\n\x05spans\x18\x03 \x01(\x04\"v\n\x0cVolumeChange\x12\r\n\x05since\x18\x01 \x01(\x06\x12\x12\n\x05until\x18\x02 \x01(\x06H\x00\x88\x01\x01\x12\r\n\x05ratio\x18\x03 \x01(\x01\x12*\n\x06\x63\x61uses\x18\x04 \x03(\x0b\x32\x1a.takt.admin.v1.VolumeCauseB\x08\n\x06_until\"\xc4\x01\n\x0bVolumeCause\x12,\n\x04kind\x18\x01 \x01(\x0e\x32\x1e.takt.admin.v1.VolumeCauseKind\x12\x0e\n\x06is_new\x18\x02 \x01(\x08\x12\x0f\n\x07service\x18\x03 \x01(\t\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\x11\n\tspan_name\x18\x05 \x01(\t\x12\x11\n\tattribute\x18\x06 \x01(\t\x12\x17\n\x0fshare_of_change\x18\x07 \x01(\x01\x12\x16\n\x0eshare_of_bytes\x18\x08 \x01(\x01\"\xbf\x01\n\x0fVolumeBreakdown\x12\r\n\x05start\x18\x01 \x01(\x06\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x06\x12\r\n\x05\x62ytes\x18\x03 \x01(\x04\x12*\n\x08services\x18\x04 \x03(\x0b\x32\x18.takt.admin.v1.VolumeRow\x12\'\n\x05spans\x18\x05 \x03(\x0b\x32\x18.takt.admin.v1.VolumeRow\x12,\n\nattributes\x18\x06 \x03(\x0b\x32\x18.takt.admin.v1.VolumeRow\"`\n\tVolumeRow\x12\x0f\n\x07service\x18\x01 \x01(\t\x12\x11\n\tspan_name\x18\x02 \x01(\t\x12\x11\n\tattribute\x18\x03 \x01(\t\x12\r\n\x05\x62ytes\x18\x04 \x01(\x04\x12\r\n\x05share\x18\x05 \x01(\x01\"\\\n\x13ListRemediesRequest\x12\x0e\n\x06tenant\x18\x01 \x01(\t\x12\x0f\n\x07service\x18\x02 \x01(\t\x12\x11\n\tspan_name\x18\x03 \x01(\t\x12\x11\n\tattribute\x18\x04 \x01(\t\"P\n\x14ListRemediesResponse\x12\'\n\x08remedies\x18\x01 \x03(\x0b\x32\x15.takt.admin.v1.Remedy\x12\x0f\n\x07missing\x18\x02 \x03(\t\"\xb1\x01\n\x06Remedy\x12\x13\n\x0b\x64\x65scription\x18\x01 \x01(\t\x12\x16\n\x0e\x61ttribute_rule\x18\x02 \x01(\t\x12<\n\x0fsampling_action\x18\x03 \x01(\x0e\x32#.takt.admin.v1.SamplingRemedyAction\x12\x0f\n\x07\x61pplied\x18\x04 \x01(\x08\x12+\n\x06saving\x18\x05 \x01(\x0b\x32\x1b.takt.admin.v1.RemedySaving\"\x86\x01\n\x0cRemedySaving\x12\x16\n\x0ereceived_bytes\x18\x01 \x01(\x04\x12\x12\n\nkept_bytes\x18\x02 \x01(\x04\x12\r\n\x05share\x18\x03 \x01(\x01\x12\x10\n\x08\x63urrency\x18\x04 \x01(\t\x12\x14\n\x06\x61mount\x18\x05 \x01(\x03\x42\x04\xa0\xb5\x18\x01\x12\x13\n\x0bzero_reason\x18\x06 \x01(\t\"\xac\x01\n\x1a\x41pplySamplingRemedyRequest\x12%\n\x06\x63hange\x18\x01 \x01(\x0b\x32\x15.takt.admin.v1.Change\x12\x0e\n\x06tenant\x18\x02 \x01(\t\x12\x0f\n\x07service\x18\x03 \x01(\t\x12\x11\n\tspan_name\x18\x04 \x01(\t\x12\x33\n\x06\x61\x63tion\x18\x05 \x01(\x0e\x32#.takt.admin.v1.SamplingRemedyAction\"F\n\x1b\x41pplySamplingRemedyResponse\x12\'\n\x07outcome\x18\x01 \x01(\x0b\x32\x16.takt.admin.v1.Outcome*\xcd\x01\n\x0fVolumeCauseKind\x12!\n\x1dVOLUME_CAUSE_KIND_UNSPECIFIED\x10\x00\x12\x1d\n\x19VOLUME_CAUSE_KIND_SERVICE\x10\x01\x12\x1a\n\x16VOLUME_CAUSE_KIND_SPAN\x10\x02\x12\x1f\n\x1bVOLUME_CAUSE_KIND_ATTRIBUTE\x10\x03\x12\x1e\n\x1aVOLUME_CAUSE_KIND_REQUESTS\x10\x04\x12\x1b\n\x17VOLUME_CAUSE_KIND_OTHER\x10\x05*\x82\x01\n\x14SamplingRemedyAction\x12&\n\"SAMPLING_REMEDY_ACTION_UNSPECIFIED\x10\x00\x12!\n\x1dSAMPLING_REMEDY_ACTION_SAMPLE\x10\x01\x12\x1f\n\x1bSAMPLING_REMEDY_ACTION_DROP\x10\x02\x32\xd6\x02\n\rVolumeService\x12^\n\tGetVolume\x12\x1f.takt.admin.v1.GetVolumeRequest\x1a .takt.admin.v1.GetVolumeResponse\"\x0e\xda\x9a&\n\x08\x06*\x06tenant\x12g\n\x0cListRemedies\x12\".takt.admin.v1.ListRemediesRequest\x1a#.takt.admin.v1.ListRemediesResponse\"\x0e\xda\x9a&\n\x08\x06*\x06tenant\x12|\n\x13\x41pplySamplingRemedy\x12).takt.admin.v1.ApplySamplingRemedyRequest\x1a*.takt.admin.v1.ApplySamplingRemedyResponse\"\x0e\xda\x9a&\n\x10\x0f*\x06tenantb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,36 +36,42 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_REMEDYSAVING'].fields_by_name['amount']._loaded_options = None
   _globals['_REMEDYSAVING'].fields_by_name['amount']._serialized_options = b'\240\265\030\001'
-  _globals['_VOLUMECAUSEKIND']._serialized_start=1893
-  _globals['_VOLUMECAUSEKIND']._serialized_end=2098
-  _globals['_SAMPLINGREMEDYACTION']._serialized_start=2101
-  _globals['_SAMPLINGREMEDYACTION']._serialized_end=2231
-  _globals['_GETVOLUMEREQUEST']._serialized_start=114
-  _globals['_GETVOLUMEREQUEST']._serialized_end=260
-  _globals['_GETVOLUMERESPONSE']._serialized_start=263
-  _globals['_GETVOLUMERESPONSE']._serialized_end=478
-  _globals['_HOURLYVOLUME']._serialized_start=480
-  _globals['_HOURLYVOLUME']._serialized_end=539
-  _globals['_VOLUMECHANGE']._serialized_start=541
-  _globals['_VOLUMECHANGE']._serialized_end=659
-  _globals['_VOLUMECAUSE']._serialized_start=662
-  _globals['_VOLUMECAUSE']._serialized_end=858
-  _globals['_VOLUMEBREAKDOWN']._serialized_start=861
-  _globals['_VOLUMEBREAKDOWN']._serialized_end=1052
-  _globals['_VOLUMEROW']._serialized_start=1054
-  _globals['_VOLUMEROW']._serialized_end=1150
-  _globals['_LISTREMEDIESREQUEST']._serialized_start=1152
-  _globals['_LISTREMEDIESREQUEST']._serialized_end=1244
-  _globals['_LISTREMEDIESRESPONSE']._serialized_start=1246
-  _globals['_LISTREMEDIESRESPONSE']._serialized_end=1326
-  _globals['_REMEDY']._serialized_start=1329
-  _globals['_REMEDY']._serialized_end=1506
-  _globals['_REMEDYSAVING']._serialized_start=1509
-  _globals['_REMEDYSAVING']._serialized_end=1643
-  _globals['_APPLYSAMPLINGREMEDYREQUEST']._serialized_start=1646
-  _globals['_APPLYSAMPLINGREMEDYREQUEST']._serialized_end=1818
-  _globals['_APPLYSAMPLINGREMEDYRESPONSE']._serialized_start=1820
-  _globals['_APPLYSAMPLINGREMEDYRESPONSE']._serialized_end=1890
-  _globals['_VOLUMESERVICE']._serialized_start=2234
-  _globals['_VOLUMESERVICE']._serialized_end=2528
+  _globals['_VOLUMESERVICE'].methods_by_name['GetVolume']._loaded_options = None
+  _globals['_VOLUMESERVICE'].methods_by_name['GetVolume']._serialized_options = b'\332\232&\n\010\006*\006tenant'
+  _globals['_VOLUMESERVICE'].methods_by_name['ListRemedies']._loaded_options = None
+  _globals['_VOLUMESERVICE'].methods_by_name['ListRemedies']._serialized_options = b'\332\232&\n\010\006*\006tenant'
+  _globals['_VOLUMESERVICE'].methods_by_name['ApplySamplingRemedy']._loaded_options = None
+  _globals['_VOLUMESERVICE'].methods_by_name['ApplySamplingRemedy']._serialized_options = b'\332\232&\n\020\017*\006tenant'
+  _globals['_VOLUMECAUSEKIND']._serialized_start=1929
+  _globals['_VOLUMECAUSEKIND']._serialized_end=2134
+  _globals['_SAMPLINGREMEDYACTION']._serialized_start=2137
+  _globals['_SAMPLINGREMEDYACTION']._serialized_end=2267
+  _globals['_GETVOLUMEREQUEST']._serialized_start=150
+  _globals['_GETVOLUMEREQUEST']._serialized_end=296
+  _globals['_GETVOLUMERESPONSE']._serialized_start=299
+  _globals['_GETVOLUMERESPONSE']._serialized_end=514
+  _globals['_HOURLYVOLUME']._serialized_start=516
+  _globals['_HOURLYVOLUME']._serialized_end=575
+  _globals['_VOLUMECHANGE']._serialized_start=577
+  _globals['_VOLUMECHANGE']._serialized_end=695
+  _globals['_VOLUMECAUSE']._serialized_start=698
+  _globals['_VOLUMECAUSE']._serialized_end=894
+  _globals['_VOLUMEBREAKDOWN']._serialized_start=897
+  _globals['_VOLUMEBREAKDOWN']._serialized_end=1088
+  _globals['_VOLUMEROW']._serialized_start=1090
+  _globals['_VOLUMEROW']._serialized_end=1186
+  _globals['_LISTREMEDIESREQUEST']._serialized_start=1188
+  _globals['_LISTREMEDIESREQUEST']._serialized_end=1280
+  _globals['_LISTREMEDIESRESPONSE']._serialized_start=1282
+  _globals['_LISTREMEDIESRESPONSE']._serialized_end=1362
+  _globals['_REMEDY']._serialized_start=1365
+  _globals['_REMEDY']._serialized_end=1542
+  _globals['_REMEDYSAVING']._serialized_start=1545
+  _globals['_REMEDYSAVING']._serialized_end=1679
+  _globals['_APPLYSAMPLINGREMEDYREQUEST']._serialized_start=1682
+  _globals['_APPLYSAMPLINGREMEDYREQUEST']._serialized_end=1854
+  _globals['_APPLYSAMPLINGREMEDYRESPONSE']._serialized_start=1856
+  _globals['_APPLYSAMPLINGREMEDYRESPONSE']._serialized_end=1926
+  _globals['_VOLUMESERVICE']._serialized_start=2270
+  _globals['_VOLUMESERVICE']._serialized_end=2612
 # @@protoc_insertion_point(module_scope)

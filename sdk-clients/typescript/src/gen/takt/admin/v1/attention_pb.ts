@@ -4,6 +4,7 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import { file_takt_admin_v1_method_options } from "./method_options_pb.js";
 import type { PolicyFinding } from "./policies_pb.js";
 import { file_takt_admin_v1_policies } from "./policies_pb.js";
 import type { Subject } from "./subjects_pb.js";
@@ -14,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/attention.proto.
  */
 export const file_takt_admin_v1_attention: GenFile = /*@__PURE__*/
-  fileDesc("Ch10YWt0L2FkbWluL3YxL2F0dGVudGlvbi5wcm90bxINdGFrdC5hZG1pbi52MSIVChNHZXRBdHRlbnRpb25SZXF1ZXN0InAKFEdldEF0dGVudGlvblJlc3BvbnNlEiIKBW5lZWRzGAEgAygLMhMudGFrdC5hZG1pbi52MS5OZWVkEjQKD29kZF9wb2xpY3lfc2V0cxgCIAMoCzIbLnRha3QuYWRtaW4udjEuT2RkUG9saWN5U2V0ImgKBE5lZWQSJwoHc3ViamVjdBgBIAEoCzIWLnRha3QuYWRtaW4udjEuU3ViamVjdBINCgVncmF2ZRgCIAEoCBIMCgR3aGF0GAMgASgJEgsKA3doeRgEIAEoCRINCgVzaW5jZRgFIAEoBiJOCgxPZGRQb2xpY3lTZXQSDgoGdGVuYW50GAEgASgJEi4KCGZpbmRpbmdzGAIgAygLMhwudGFrdC5hZG1pbi52MS5Qb2xpY3lGaW5kaW5nMmsKEEF0dGVudGlvblNlcnZpY2USVwoMR2V0QXR0ZW50aW9uEiIudGFrdC5hZG1pbi52MS5HZXRBdHRlbnRpb25SZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5HZXRBdHRlbnRpb25SZXNwb25zZWIGcHJvdG8z", [file_takt_admin_v1_policies, file_takt_admin_v1_subjects]);
+  fileDesc("Ch10YWt0L2FkbWluL3YxL2F0dGVudGlvbi5wcm90bxINdGFrdC5hZG1pbi52MSIVChNHZXRBdHRlbnRpb25SZXF1ZXN0InAKFEdldEF0dGVudGlvblJlc3BvbnNlEiIKBW5lZWRzGAEgAygLMhMudGFrdC5hZG1pbi52MS5OZWVkEjQKD29kZF9wb2xpY3lfc2V0cxgCIAMoCzIbLnRha3QuYWRtaW4udjEuT2RkUG9saWN5U2V0ImgKBE5lZWQSJwoHc3ViamVjdBgBIAEoCzIWLnRha3QuYWRtaW4udjEuU3ViamVjdBINCgVncmF2ZRgCIAEoCBIMCgR3aGF0GAMgASgJEgsKA3doeRgEIAEoCRINCgVzaW5jZRgFIAEoBiJOCgxPZGRQb2xpY3lTZXQSDgoGdGVuYW50GAEgASgJEi4KCGZpbmRpbmdzGAIgAygLMhwudGFrdC5hZG1pbi52MS5Qb2xpY3lGaW5kaW5nMnMKEEF0dGVudGlvblNlcnZpY2USXwoMR2V0QXR0ZW50aW9uEiIudGFrdC5hZG1pbi52MS5HZXRBdHRlbnRpb25SZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5HZXRBdHRlbnRpb25SZXNwb25zZSIG2pomAiACYgZwcm90bzM", [file_takt_admin_v1_method_options, file_takt_admin_v1_policies, file_takt_admin_v1_subjects]);
 
 /**
  * @generated from message takt.admin.v1.GetAttentionRequest

@@ -4,6 +4,7 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import { file_takt_admin_v1_method_options } from "./method_options_pb.js";
 import type { Resource } from "./subjects_pb.js";
 import { file_takt_admin_v1_subjects } from "./subjects_pb.js";
 import type { Message } from "@bufbuild/protobuf";
@@ -12,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/status.proto.
  */
 export const file_takt_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp0YWt0L2FkbWluL3YxL3N0YXR1cy5wcm90bxINdGFrdC5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0IoUBChFHZXRTdGF0dXNSZXNwb25zZRIMCgRub2RlGAEgASgEEhAKCHJldmlzaW9uGAIgASgEEgwKBHRlcm0YAyABKAQSEwoGbGVhZGVyGAQgASgESACIAQESDgoGdm90ZXJzGAUgAygEEhIKCmRlY2lkZWRfYXQYBiABKAZCCQoHX2xlYWRlciIUChJXYXRjaFN0YXR1c1JlcXVlc3QiUQoTV2F0Y2hTdGF0dXNSZXNwb25zZRIQCghyZXZpc2lvbhgBIAEoBBIoCgdjaGFuZ2VkGAIgAygOMhcudGFrdC5hZG1pbi52MS5SZXNvdXJjZTK3AQoNU3RhdHVzU2VydmljZRJOCglHZXRTdGF0dXMSHy50YWt0LmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC50YWt0LmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlElYKC1dhdGNoU3RhdHVzEiEudGFrdC5hZG1pbi52MS5XYXRjaFN0YXR1c1JlcXVlc3QaIi50YWt0LmFkbWluLnYxLldhdGNoU3RhdHVzUmVzcG9uc2UwAWIGcHJvdG8z", [file_takt_admin_v1_subjects]);
+  fileDesc("Chp0YWt0L2FkbWluL3YxL3N0YXR1cy5wcm90bxINdGFrdC5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0IoUBChFHZXRTdGF0dXNSZXNwb25zZRIMCgRub2RlGAEgASgEEhAKCHJldmlzaW9uGAIgASgEEgwKBHRlcm0YAyABKAQSEwoGbGVhZGVyGAQgASgESACIAQESDgoGdm90ZXJzGAUgAygEEhIKCmRlY2lkZWRfYXQYBiABKAZCCQoHX2xlYWRlciIUChJXYXRjaFN0YXR1c1JlcXVlc3QiUQoTV2F0Y2hTdGF0dXNSZXNwb25zZRIQCghyZXZpc2lvbhgBIAEoBBIoCgdjaGFuZ2VkGAIgAygOMhcudGFrdC5hZG1pbi52MS5SZXNvdXJjZTLLAQoNU3RhdHVzU2VydmljZRJWCglHZXRTdGF0dXMSHy50YWt0LmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC50YWt0LmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlIgbamiYCCBASYgoLV2F0Y2hTdGF0dXMSIS50YWt0LmFkbWluLnYxLldhdGNoU3RhdHVzUmVxdWVzdBoiLnRha3QuYWRtaW4udjEuV2F0Y2hTdGF0dXNSZXNwb25zZSIK2pomAggQ6JomATABYgZwcm90bzM", [file_takt_admin_v1_method_options, file_takt_admin_v1_subjects]);
 
 /**
  * @generated from message takt.admin.v1.GetStatusRequest
