@@ -228,6 +228,7 @@ impl BillingCommandHandler<'_> {
         let tenant = self.tenant.clone();
         let mut events = vec![Event::TermsDeleted { tenant, from }];
         events.extend(self.invalidate_drafts_under_terms(from, &changed)?);
+        self.check_usage_known_at_new_boundaries(&changed)?;
         Ok(events)
     }
 

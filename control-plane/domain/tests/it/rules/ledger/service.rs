@@ -118,6 +118,24 @@ fn terms_cannot_start_or_end_inside_a_recorded_total() {
 }
 
 #[test]
+fn deleting_terms_cannot_bring_back_an_end_inside_a_recorded_total() {
+    let mut office = office_with_card(0);
+    let earlier = BillingTerms {
+        until: Some(november(10, 11)),
+        ..agreed()
+    };
+    office.ask(terms("2026-10", earlier));
+    serve(&mut office, None, None);
+    report_morning(&mut office, "bytes");
+
+    let delete = Command::DeleteTerms {
+        tenant: tenant("a"),
+        from: period("2026-11"),
+    };
+    office.refused(delete, "TERMS_DIVIDE_USAGE");
+}
+
+#[test]
 fn usage_without_a_price_does_not_restrict_the_start() {
     let mut office = office_with_card(0);
     report_morning(&mut office, "spans");
