@@ -18,7 +18,7 @@ use takt_journal::bucket::Entry;
 use takt_lifecycle::{Erasure, Holder, HolderError, Retention, async_trait};
 use takt_model::TenantId;
 
-use super::{Leftovers, time_of_writing, unless_missing};
+use super::{Leftovers, is_damaged_part, time_of_writing, unless_missing};
 
 /// The generators' checkpoints of all Kafka partitions.
 #[derive(Debug)]
@@ -92,8 +92,10 @@ fn entry_without_series(bytes: &Bytes) -> io::Result<Option<Bytes>> {
     entry.with_replaced_bodies(|it| Ok(checkpoint_without_series(&it.body)?.map(Bytes::from)))
 }
 
+/// The copy of a damaged entry does not count. It cannot be rewritten, and its own holder deletes it.
 fn is_series_entry(path: &Path) -> bool {
     path.as_ref().rsplit('/').nth(1) == Some(Topic::SERIES.0)
+        && !path.filename().is_some_and(is_damaged_part)
 }
 
 #[cfg(test)]
@@ -109,5 +111,11 @@ mod tests {
     fn only_the_topic_of_series_is_rewritten() {
         assert!(is_series_entry(&Path::from("kafka/logs/a/series/7")));
         assert!(!is_series_entry(&Path::from("kafka/logs/series/spans/7")));
+    }
+
+    #[test]
+    fn the_copy_of_a_damaged_entry_is_not_rewritten() {
+        let copy = Path::from("kafka/logs/a/series/7.damaged");
+        assert!(!is_series_entry(&copy));
     }
 }
