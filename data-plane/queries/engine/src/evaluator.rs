@@ -1,18 +1,27 @@
 //! Evaluates a compiled filter to find the matching rows.
 
+use std::cell::Cell;
+
 use takt_model::{TimeRange, UnixNano};
-use takt_trace::SpanColumns;
+use takt_trace::{SpanColumns, SpanStatusCode};
+use takt_traceql::Filter;
 
 use crate::bitmap::Bitmap;
 use crate::guard::{EvalAborted, EvalContext, ResourceGuard};
-use crate::plan::{EventOrLink, FilterNode};
-use crate::row::{RowReader, SpanCursor};
+use crate::plan::{EventOrLink, FilterNode, compile_filter};
+use crate::row::{RowReader, SpanCursor, is_error_group};
+
+/// Estimated peak memory per span for finding where failures began.
+const CALL_TREE_BYTES_PER_SPAN: usize = 64;
+/// Estimated memory for the description of one error.
+const BYTES_PER_ERROR: usize = 512;
 
 /// State of one evaluation over one set of columns.
 pub(crate) struct ColumnEvaluator<'a> {
     pub(crate) columns: &'a SpanColumns,
     pub(crate) reader: RowReader<'a>,
     pub(crate) guard: ResourceGuard<'a>,
+    has_reserved_error_groups: Cell<bool>,
 }
 
 impl<'a> ColumnEvaluator<'a> {
@@ -21,7 +30,38 @@ impl<'a> ColumnEvaluator<'a> {
             columns,
             reader: RowReader::new(columns),
             guard: ResourceGuard::new(scope),
+            has_reserved_error_groups: Cell::new(false),
         }
+    }
+
+    /// Reserves the memory that the reader allocates when it first reads `span:errorGroup`.
+    pub(crate) fn reserve_error_groups(&self) -> Result<(), EvalAborted> {
+        if self.has_reserved_error_groups.replace(true) {
+            return Ok(());
+        }
+        let statuses = self.columns.status.iter();
+        let errors = statuses
+            .filter(|it| **it == SpanStatusCode::ERROR.0)
+            .count();
+        let tree_bytes = self.columns.len() * CALL_TREE_BYTES_PER_SPAN;
+        self.guard
+            .reserve_bytes(tree_bytes + errors * BYTES_PER_ERROR)
+    }
+
+    /// Compiles `filter`, and returns the rows among `candidates` that match it.
+    pub(crate) fn match_filter(
+        &self,
+        filter: &Filter,
+        candidates: &Bitmap,
+    ) -> Result<Bitmap, EvalAborted> {
+        let mut reads_error_groups = false;
+        if let Some(expr) = &filter.expr {
+            expr.for_each_field(&mut |field| reads_error_groups |= is_error_group(field));
+        }
+        if reads_error_groups {
+            self.reserve_error_groups()?;
+        }
+        self.eval_filter(&compile_filter(filter), candidates)
     }
 
     /// Returns the traces that overlap `scope.window` and are not in `scope.skip`.

@@ -1,10 +1,9 @@
 //! Reads fields and evaluates expressions one row at a time, for conditions that are not leaves.
 
 use std::cell::OnceCell;
-use std::collections::HashMap;
 
 use takt_model::SpanId;
-use takt_trace::services::{ErrorDescription, ServiceModel};
+use takt_trace::services::{ErrorDescription, FailureOrigin, failure_origins};
 use takt_trace::{NO_ROW, SpanColumns};
 use takt_traceql::{BinaryOp, Expr, Field, FieldKind, Intrinsic, Kind, Scope, Status, UnaryOp};
 
@@ -39,13 +38,17 @@ impl SpanCursor {
     }
 }
 
+pub(crate) fn is_error_group(field: &Field) -> bool {
+    field.kind == FieldKind::Intrinsic(Intrinsic::ErrorGroup)
+}
+
 type ValueSink<'e> = &'e mut dyn FnMut(FieldValue<'_>);
 
 pub(crate) struct RowReader<'a> {
     pub(crate) columns: &'a SpanColumns,
     pub(crate) parent_lookup: ParentLookup<'a>,
-    /// The description of the error of each span in which a failure began.
-    errors: OnceCell<HashMap<u32, String>>,
+    /// The spans in which a failure began, sorted by row.
+    origins: OnceCell<Vec<FailureOrigin>>,
 }
 
 impl<'a> RowReader<'a> {
@@ -53,17 +56,19 @@ impl<'a> RowReader<'a> {
         Self {
             columns,
             parent_lookup: ParentLookup::new(columns),
-            errors: OnceCell::new(),
+            origins: OnceCell::new(),
         }
     }
 
     /// Returns the error group in which reports count the span, if a failure began in it.
     fn error_group(&self, span: u32) -> Option<&str> {
-        let errors = self.errors.get_or_init(|| {
-            let origins = ServiceModel::new(self.columns).failure_origins.into_iter();
-            origins.map(|it| (it.row, it.description)).collect()
+        let origins = self.origins.get_or_init(|| {
+            let mut origins = failure_origins(self.columns);
+            origins.sort_unstable_by_key(|origin| origin.row);
+            origins
         });
-        Some(ErrorDescription::group_of(errors.get(&span)?))
+        let at = origins.binary_search_by_key(&span, |it| it.row).ok()?;
+        Some(ErrorDescription::group_of(&origins[at].description))
     }
 
     /// Calls `emit` with every value of `field`. A missing field has no value, and a field of

@@ -29,6 +29,7 @@ pub struct SearchPlan {
     hit_columns: Projection,
     shows_probability: bool,
     needs_trace_ids: bool,
+    reads_error_groups: bool,
 }
 
 /// The reason why a valid TraceQL query cannot be evaluated.
@@ -54,6 +55,7 @@ impl SearchPlan {
             hit_columns,
             shows_probability: false,
             needs_trace_ids: refers_to(pipeline, &Field::intrinsic(Intrinsic::TraceId)),
+            reads_error_groups: refers_to(pipeline, &Field::intrinsic(Intrinsic::ErrorGroup)),
         }
     }
 
@@ -117,6 +119,9 @@ impl SearchPlan {
         search: &ColumnEvaluator<'a>,
         candidates: Bitmap,
     ) -> Result<SpansetTable<'a>, EvalAborted> {
+        if self.reads_error_groups {
+            search.reserve_error_groups()?;
+        }
         let sets = SpansetTable::one_per_trace(search.columns, candidates);
         pipeline::run_steps(search, &self.steps, sets)
     }

@@ -11,7 +11,6 @@ use crate::bitmap::Bitmap;
 use crate::bounded_set::BoundedSet;
 use crate::evaluator::ColumnEvaluator;
 use crate::guard::{EvalAborted, EvalContext, ResourceGuard};
-use crate::plan::compile_filter;
 use crate::row::{SpanCursor, read_scope_intrinsic, read_trace_intrinsic};
 use crate::value::FieldValue;
 
@@ -120,7 +119,7 @@ pub fn tag_names(
     let search = ColumnEvaluator::new(columns, evaluation);
     let mut rows = search.rows_in_scope(evaluation)?;
     if let Some(filter) = filter {
-        rows = search.eval_filter(&compile_filter(filter), &rows)?;
+        rows = search.match_filter(filter, &rows)?;
     }
     let mut names = TagNames::default();
     let mut bytes = 0;
@@ -164,7 +163,7 @@ pub fn tag_values(
     let search = ColumnEvaluator::new(columns, evaluation);
     let mut rows = search.rows_in_scope(evaluation)?;
     if let Some(filter) = filter {
-        rows = search.eval_filter(&compile_filter(filter), &rows)?;
+        rows = search.match_filter(filter, &rows)?;
     }
     let mut listing = TagValueCollector(BoundedSet::new(bounds, 0, |value| value.text.len()));
     match &field.kind {

@@ -64,6 +64,14 @@ pub struct ServiceModel<'a> {
     classification: RequestClassification,
 }
 
+/// Returns the [failure origins](ServiceModel::failure_origins) of `spans`, without the cost of the rest of the model.
+#[must_use]
+pub fn failure_origins(spans: &SpanColumns) -> Vec<FailureOrigin> {
+    let attributes = SpanAttributes::new(spans);
+    let tree = CallTree::new(spans, &attributes, &mut NodeTable::default());
+    failures::find_failure_origins(&tree, &attributes)
+}
+
 impl<'a> ServiceModel<'a> {
     /// Builds the model of `spans`, which must have the projection that [`columns`] returns. The rows may be in any
     /// order.

@@ -22,6 +22,7 @@ use super::sampling;
 use super::weight::RowWeights;
 use crate::Bitmap;
 use crate::evaluator::ColumnEvaluator;
+use crate::row::is_error_group;
 use crate::{EvalAborted, EvalContext};
 
 /// Computes the partial result of a metrics query for the spans in `columns`.
@@ -90,6 +91,9 @@ fn scan(
         ..*scope
     };
     let search = matching::new_evaluator(columns, &scope);
+    if plan.fields_read().into_iter().any(is_error_group) {
+        search.reserve_error_groups()?;
+    }
     let candidates = matching::rows_in_scope(&search, &scope)?;
     let candidates = match plan.sample_fraction() {
         None => candidates,

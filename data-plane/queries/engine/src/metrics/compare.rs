@@ -20,7 +20,6 @@ use super::span_times::SpanTimes;
 use crate::Bitmap;
 use crate::EvalAborted;
 use crate::guard::ResourceGuard;
-use crate::plan::compile_filter;
 use spans::{AttributeValueCounter, ColumnRowKind, ResourceOrScopeCounts};
 
 pub(super) use counts::LIMIT_PER_KEPT_VALUE;
@@ -190,7 +189,7 @@ fn empty_string_code(texts: &Dict) -> u32 {
 /// Returns the matching spans that are in the selection. The other matching spans are the baseline.
 fn selected_rows(run: &MetricsScan<'_>, compare: &CompareArgs) -> Result<Bitmap, EvalAborted> {
     let search = run.evaluator;
-    let selected = search.eval_filter(&compile_filter(&compare.selection), &run.rows)?;
+    let selected = search.match_filter(&compare.selection, &run.rows)?;
     let Some((start, end)) = compare.window else {
         return Ok(selected);
     };

@@ -4,6 +4,7 @@ mod answers;
 mod common;
 mod corpus;
 mod differential;
+mod error_groups;
 mod golden;
 mod metrics;
 mod metrics_bounds;
