@@ -65,6 +65,10 @@ fn rules_mask_the_literals_of_their_keys_and_keep_the_rest() {
             r#"{ anyAttribute = "[masked]" }"#,
         ),
         (
+            r#"{ span:errorGroup = "KeyError\nno user Ada" }"#,
+            r#"{ span:errorGroup = "[masked]" }"#,
+        ),
+        (
             "{ duration > 1s } | rate() by (span.user.id)",
             "{ duration > 1s } | rate() by (span.user.id)",
         ),
@@ -229,6 +233,7 @@ fn a_redaction_masks_other_spellings_of_its_values() {
         r#"{ .mail =~ "ada@example[.]com" }"#,
         r#"{ .mail =~ "[a]da.example.com" }"#,
         r#"{ .url = "/?name=Zo%C3%AB+Byron" }"#,
+        r#"{ span:errorGroup = "KeyError\nno user Zoë Byron" }"#,
     ] {
         assert!(is_erased(&erasure, logged), "{logged}");
     }

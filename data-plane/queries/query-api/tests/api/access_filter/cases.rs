@@ -253,6 +253,33 @@ async fn hidden_spans_affect_no_root_time_or_parent() {
 }
 
 #[tokio::test]
+async fn a_failure_begins_in_the_deepest_span_that_the_caller_sees() {
+    let request = span("1", 1).of("red").at(100, 500).failed("no stock");
+    let callee = span("1", 2)
+        .of("blue")
+        .under(1)
+        .at(100, 20)
+        .failed("sold out");
+    // With `HalfAndHalf`, the trace is split between a block and the live store.
+    let requests = [vec![callee], vec![request]];
+
+    for place in [Where::Live, Where::Blocks, Where::HalfAndHalf] {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(&requests, place).await;
+        let caller = seeing(&fixture, &[RED], &[]);
+
+        for (group, is_hidden) in [("\nsold out", true), ("\nno stock", false)] {
+            let path = search(&format!("{{ span:errorGroup = {group:?} }}"), "");
+            let unrestricted = fixture.get(&path).await.json();
+            let restricted = ask_of(&caller, &path).await.json();
+            let found = [unrestricted, restricted].map(|it| it["traces"][0].is_object());
+            assert_eq!(found, [is_hidden, !is_hidden], "{place:?} {group:?}");
+        }
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
 async fn what_hides_hides_values_of_any_type() {
     let fixture = Fixture::open(Settings::default());
     let of = |id: u8| span("1", id).at(100, 500);

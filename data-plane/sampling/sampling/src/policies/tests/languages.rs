@@ -179,6 +179,10 @@ fn what_cannot_be_asked_is_refused_with_the_reason() {
             traceql("{ traceDuration > 1s }"),
             "`traceDuration` depends on other spans",
         ),
+        (
+            traceql("{ span:errorGroup != nil }"),
+            "`span:errorGroup` depends on other spans",
+        ),
         (ottl("name = 1"), "expected a comparison"),
         (ottl("name"), "compare the value"),
         (ottl("title == 1"), "unknown path `title`"),
