@@ -47,8 +47,8 @@ pub async fn continue_unrecorded(
     };
     // Incidents in several environments or services can have this start, and each can end.
     let incidents = response.message.incidents.iter();
-    let mut computed = incidents.filter(|it| has_same_start(it)).peekable();
-    let is_detected = computed.peek().is_some() && computed.all(|it| it.end.is_none());
+    let ends = Vec::from_iter(incidents.filter(|it| has_same_start(it)).map(|it| it.end));
+    let is_detected = !ends.is_empty() && ends.iter().all(Option::is_none);
     if (is_young && is_detected) || onset.window.start >= onset.window.end {
         return Ok(());
     }
