@@ -536,7 +536,7 @@ async fn a_redaction_removes_its_traces_and_values_but_no_acceptance() {
     let world = World::new().await;
     let (frontend, id) = world.open_incident().await;
     let tenant = TenantId::for_single_tenant_mode();
-    let unrelated = Erasure::new(r#"{ .user = "somebody-else" }"#, [].into(), None);
+    let unrelated = Erasure::new(r#"{ .user = "other-user" }"#, [].into(), None);
     frontend
         .incidents
         .erase_records(&tenant, &unrelated)

@@ -219,6 +219,42 @@ async fn a_later_fault_behind_the_same_endpoint_changes_no_open_record() {
 }
 
 #[tokio::test]
+async fn an_established_cause_gives_way_to_its_upstream_cause() {
+    let world = World::new().await;
+    let frontend = world.start_frontend();
+    let start = ONSET + 20;
+    let part = |second: u64, id: u8| {
+        let part = span(&format!("{second:x}bb"), id).at(second, 20);
+        if second < 60 * start {
+            part
+        } else {
+            part.failed("no stock")
+        }
+    };
+    let request = |second| vec![part(second, 1).of("api").kind(SERVER).named("GET /")];
+    let call = |second| {
+        let client = part(second, 2).of("api").kind(CLIENT).under(1);
+        let server = part(second, 3).of("stock").kind(SERVER).under(2);
+        vec![client, server.named("GET /item")]
+    };
+
+    // Until the spans of the calls arrive, the failures seem to begin in `api`.
+    let first = world.play(&frontend, 25, request).await.remove(0);
+    assert_eq!(first["causes"][0]["name"], "api");
+
+    let late = Vec::from_iter((60 * ONSET..60 * world.minute()).flat_map(call));
+    world.fixture.send(SINGLE, &late).await;
+    let traffic = |second| [request(second), call(second)].concat();
+    let incidents = world.play(&frontend, 1, traffic).await;
+    assert_eq!(periods(&incidents), [(start, None)]);
+    assert_eq!(incidents[0]["id"], first["id"]);
+
+    let record = frontend.record(id_of(&first)).await;
+    assert_eq!(record["causes"][0]["name"], "stock", "{record:#}");
+    world.fixture.close().await;
+}
+
+#[tokio::test]
 async fn the_incident_of_a_rule_with_a_filter_outlasts_its_record() {
     let world = World::new().await;
     let (frontend, id) = world.open_incident().await;
