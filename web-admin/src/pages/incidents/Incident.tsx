@@ -1,3 +1,4 @@
+import { Navigate } from "@tanstack/react-router";
 import { capitalize } from "../../format/text";
 import { formatMinuteInZone } from "../../format/timeZone";
 import { incidents as route } from "../../routes";
@@ -14,7 +15,7 @@ import { IncidentList } from "./IncidentList";
 import { IncidentRecordPage } from "./IncidentRecord";
 import { MinorChangesSection } from "./MinorChanges";
 import type { IncidentReport } from "./report";
-import { selectIncident } from "./selection";
+import { searchForPastIncident, selectIncident } from "./selection";
 
 export function IncidentPage() {
   const { id, ...rest } = route.useSearch();
@@ -28,6 +29,10 @@ function IncidentsInRange() {
   const zone = useTimeZone();
   const { environments, isPending } = useEnvironments(search);
   const { data, failureReason } = useReport<IncidentReport>("incidents", search, { enabled: !isPending });
+
+  const past = data && searchForPastIncident(data, { ...search, began, service, minor });
+  if (past) return <Navigate to="/incidents" search={past} replace />;
+
   const selected = data && selectIncident(data, { began, service, minor });
   const noun = (selected ? selected.isMinor : minor) ? "minor change" : "incident";
   const title =

@@ -3,7 +3,7 @@ import { formatPeriodInZone } from "../../format/timeZone";
 import { overlappingIncident } from "../alerts/firing";
 import { describeEvidenceCoverage, wasExamined } from "./coverage";
 import { describeHarm } from "./harm";
-import { differencesSearch } from "./links";
+import { differencesSearch, incidentLink } from "./links";
 import {
   affects,
   type Incident,
@@ -14,7 +14,7 @@ import {
   withoutOngoingSilence,
 } from "./report";
 import { fromNotificationSearch } from "./search";
-import { minorChangeLink, selectIncident } from "./selection";
+import { minorChangeLink, searchForPastIncident, selectIncident } from "./selection";
 
 const incident = (service: string, start: number, end?: number): Incident => ({
   start,
@@ -168,4 +168,18 @@ test("a notification's link never opens a minor change", () => {
     isMinor: false,
     isExact: false,
   });
+});
+
+test("the link of an incident without a record leads to its time five hours later", () => {
+  const linked = incident("cart", 9000);
+  const { search } = incidentLink(linked, { tenant: "shop", since: "10800" });
+  const later = (...incidents: Incident[]) => ({ ...report(incidents), start: 16_200, end: 27_000 });
+  const fixed = { tenant: "shop", from: 9000, to: 19_800, began: 9000, service: "cart" };
+  expect(searchForPastIncident(later(), search)).toEqual(fixed);
+  expect(searchForPastIncident(later(incident("cart", 26_000)), search)).toEqual(fixed);
+
+  // A range stays as it is if it is fixed, includes the start, or still has the incident.
+  expect(searchForPastIncident(later(), fixed)).toBeUndefined();
+  expect(searchForPastIncident(report([]), search)).toBeUndefined();
+  expect(searchForPastIncident(later(linked), search)).toBeUndefined();
 });

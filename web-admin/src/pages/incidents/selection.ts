@@ -1,6 +1,6 @@
 // Finds the incident or the minor change that a URL selects.
 
-import type { TracesSearch } from "../traces/range";
+import { rangeFromSearch, rangeParams, type TracesSearch } from "../traces/range";
 import { incidentLink } from "./links";
 import { type Incident, type IncidentReport, involves, nearestIncident } from "./report";
 import type { IncidentsSearch } from "./search";
@@ -40,4 +40,17 @@ export function selectIncident(
   const exact = [sameSymptom, linked, other].map((list) => nearest(list.filter(matches))).find(Boolean);
   const incident = exact ?? nearest(linked);
   return incident && { incident, isMinor: minorChanges.includes(incident), isExact: isExact(incident) };
+}
+
+/**
+ * Returns a link with a fixed time range, if the selected incident has left the relative range of `report`.
+ * The new range has the same length, and therefore the same steps.
+ */
+export function searchForPastIncident(report: IncidentReport, search: IncidentsSearch): IncidentsSearch | undefined {
+  const { began } = search;
+  const range = rangeFromSearch(search);
+  if (began === undefined || began >= report.start || "from" in range) return undefined;
+  if (selectIncident(report, search)?.isExact) return undefined;
+
+  return { ...search, ...rangeParams({ from: began, to: began + Number(range.since) }) };
 }
