@@ -11,13 +11,10 @@ pub(crate) mod json;
 mod latency;
 mod metrics;
 mod preview_rules;
-pub(crate) mod screen;
 mod search;
 mod services;
-pub(crate) mod table;
 mod tags;
 mod tree;
-pub(crate) mod units;
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -31,9 +28,9 @@ use takt_traceql::{MetricsExpr, QueryBody};
 
 use self::client::{ApiRequest, QueryClient};
 use self::json::{decode, decode_tempo};
-use self::screen::TerminalScreen;
 use self::services::ServiceReportSection;
 use crate::terminal;
+use crate::terminal::screen::TerminalScreen;
 
 /// Options of a query.
 #[derive(Debug, Parser)]

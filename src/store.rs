@@ -13,11 +13,11 @@ use takt_store::{Catalogue, Store, catalogue};
 
 use crate::ConfigArgs;
 use crate::config::{self, Settings};
-use crate::query::units::format_timestamp;
 use crate::serve::retention_preview::describe_impacts;
 use crate::serve::store::installation_settings;
 use crate::serve::wiring;
 use crate::terminal::escape_for_terminal;
+use crate::terminal::units::format_timestamp;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

@@ -1,9 +1,13 @@
 //! Keeps text from senders, servers and files from controlling the user's terminal, and keeps
-//! credentials out of standard error.
+//! credentials out of standard error. The submodules format tables and numbers for all commands.
 //!
 //! Commands print such text through [`stdout`] and [`stderr`], and the log formats it with
 //! [`EscapedFields`]. Text that must stay on one line, such as a table cell, also needs
 //! [`escape_for_terminal`].
+
+pub(crate) mod screen;
+pub(crate) mod table;
+pub(crate) mod units;
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use self::exposition::MetricSamples;
 use self::frame::TopScreen;
 use crate::ctl::{ConnectionArgs, StatusPageClient};
-use crate::query::screen::TerminalScreen;
+use crate::terminal::screen::TerminalScreen;
 
 /// Default time over which rates are calculated. OpenTelemetry SDKs send a batch every five seconds,
 /// so a shorter time often contains none.

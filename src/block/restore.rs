@@ -5,7 +5,7 @@ use indicatif::BinaryBytes;
 use takt_store::Catalogue;
 
 use super::{BlockSelection, ProcessedBlockCounts, format_block_count, print_block_error};
-use crate::query::units::format_timestamp;
+use crate::terminal::units::format_timestamp;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

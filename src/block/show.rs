@@ -11,10 +11,10 @@ use takt_model::{BlockId, TenantId};
 use takt_store::Catalogue;
 
 use super::BlockSelection;
-use crate::query::screen::TerminalScreen;
-use crate::query::table::TerminalTable;
-use crate::query::units::format_timestamp;
-use crate::terminal::{self, escape_for_terminal};
+use crate::terminal;
+use crate::terminal::screen::TerminalScreen;
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::format_timestamp;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ListArgs {
@@ -126,13 +126,7 @@ pub(super) async fn inspect(catalogue: &Catalogue, args: InspectArgs) -> Result<
         BlockOutputFormat::Table => {
             let mut table = TerminalTable::new([("BYTES", Right), ("COLUMN", Left)]);
             for (name, bytes) in columns {
-                table.push(
-                    vec![
-                        bytes.to_string(),
-                        escape_for_terminal(&name, "").into_owned(),
-                    ],
-                    None,
-                );
+                table.push(vec![bytes.to_string(), name], None);
             }
             let facts = facts
                 .as_object()

@@ -86,10 +86,8 @@ impl fmt::Display for ConfigProblems {
         for problem in &self.problems {
             self.write_problem(f, problem)?;
         }
-        match self.problems.len() {
-            1 => write!(f, "1 problem in {}", self.file),
-            count => write!(f, "{count} problems in {}", self.file),
-        }
+        let count = takt_model::format_count(self.problems.len() as u64, "problem");
+        write!(f, "{count} in {}", self.file)
     }
 }
 

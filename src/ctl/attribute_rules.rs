@@ -17,7 +17,7 @@ use super::call::AdminClient;
 use super::change_report::ChangeReport;
 use super::show::CtlOutputFormat;
 use super::warnings;
-use crate::query::table::format_table;
+use crate::terminal::table::format_table;
 use crate::terminal::{LAYOUT_CHARACTERS, escape_for_terminal, json_escape_controls};
 
 pub(super) const NOUN: &str = "attribute-rules";

@@ -4,8 +4,8 @@ use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 use takt_control_wire::takt::admin::v1::{QueryOutcome, QueryRecord};
 
 use super::text::format_time;
-use crate::query::table::format_table;
-use crate::query::units::{format_bytes, format_duration};
+use crate::terminal::table::format_table;
+use crate::terminal::units::{format_bytes, format_duration};
 
 pub(super) const QUERY_RECORD: &str = "takt.admin.v1.QueryRecord";
 const LIST_REQUEST: &str = "takt.admin.v1.ListQueriesRequest";

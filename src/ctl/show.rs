@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::schema::OUTCOME;
 use super::{attention, money, queries, text, traffic, usage};
-use crate::query::table::{TableColumns, format_table};
+use crate::terminal::table::{TableColumns, format_table};
 use crate::terminal::{
     LAYOUT_CHARACTERS, escape_for_terminal, is_terminal_control, json_escape_controls,
 };

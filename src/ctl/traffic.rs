@@ -4,8 +4,8 @@ use prost_reflect::Value;
 use takt_control_wire::takt::admin::v1::{Cost, Rejection, TenantTraffic};
 
 use super::money::format_estimate;
-use crate::query::table::format_table;
-use crate::query::units::DisplayUnit;
+use crate::terminal::table::format_table;
+use crate::terminal::units::DisplayUnit;
 
 pub(super) const TENANT_TRAFFIC: &str = "takt.admin.v1.TenantTraffic";
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use prost_reflect::Value;
 use takt_control_wire::takt::admin::v1::Usage;
 
-use crate::query::table::format_table;
+use crate::terminal::table::format_table;
 
 pub(super) const USAGE: &str = "takt.admin.v1.Usage";
 

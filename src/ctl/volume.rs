@@ -7,8 +7,8 @@ use takt_control_wire::takt::admin::v1::{
 use takt_model::attribute_rules::AttributeRule;
 
 use super::money::format_estimate;
-use crate::query::table::format_table;
-use crate::query::units::format_bytes;
+use crate::terminal::table::format_table;
+use crate::terminal::units::format_bytes;
 
 /// Number of rows to show of each table.
 const SHOWN_ROWS: usize = 10;

@@ -1,8 +1,8 @@
 //! Draws line charts with braille characters, each of which is two dots wide and four dots high.
 
 use super::metrics::ChartSeries;
-use super::screen::{TerminalScreen, TextStyle};
-use super::units::{DisplayUnit, format_time_of_day};
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::units::{DisplayUnit, format_time_of_day};
 
 /// The time axis that all charts of one result share.
 #[derive(Debug, Clone, Copy)]

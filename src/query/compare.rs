@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use console::Alignment;
 
 use super::metrics::ChartSeries;
-use super::screen::TerminalScreen;
-use super::table::TerminalTable;
+use crate::terminal::screen::TerminalScreen;
+use crate::terminal::table::TerminalTable;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ComparedSpanCounts {

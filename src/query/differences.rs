@@ -6,8 +6,8 @@ use takt_endpoints::parameters::{Q, SAMPLE_SPANS, SELECTION, SELECTION_END, SELE
 use takt_endpoints::table::DIFFERENCES;
 
 use super::client::ApiRequest;
-use super::screen::TerminalScreen;
-use super::table::TerminalTable;
+use crate::terminal::screen::TerminalScreen;
+use crate::terminal::table::TerminalTable;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -3,9 +3,9 @@
 use console::Alignment;
 use takt_query::{FindResponse, MatchingTrace};
 
-use super::screen::TerminalScreen;
-use super::table::TerminalTable;
-use super::units::format_timestamp;
+use crate::terminal::screen::TerminalScreen;
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::format_timestamp;
 
 pub(super) fn render_matches(found: &FindResponse, screen: &TerminalScreen) -> String {
     let mut lines = Vec::new();

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use super::chart::TimeAxis;
 use super::metrics::ChartSeries;
-use super::screen::{TerminalScreen, TextStyle};
-use super::units::DisplayUnit;
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::units::DisplayUnit;
 
 const SHADES: [char; 5] = [' ', '░', '▒', '▓', '█'];
 

@@ -1,13 +1,13 @@
 //! `takt query incidents`: what broke, when, and why.
 
-use chrono::{DateTime, SecondsFormat};
 use takt_analysis::{Incident, IncidentReport};
 use takt_endpoints::parameters::{ENVIRONMENT, NAMESPACE, Q, SERVICE};
 use takt_endpoints::table::INCIDENTS;
 
 use super::client::ApiRequest;
 use super::json::{service_label, variant_name};
-use super::screen::{TerminalScreen, TextStyle};
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::units::format_unix_seconds;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct IncidentArgs {
@@ -64,14 +64,10 @@ fn describe_harm(incident: &Incident) -> Option<String> {
 }
 
 fn render_incident(incident: &Incident, screen: &TerminalScreen) -> String {
-    let time = |seconds: u64| {
-        let time = DateTime::from_timestamp(seconds.try_into().ok()?, 0)?;
-        Some(time.to_rfc3339_opts(SecondsFormat::Secs, true))
-    };
-    let start = time(incident.start).unwrap_or_default();
+    let start = format_unix_seconds(incident.start).unwrap_or_default();
     let mut lines = vec![
         screen.apply_style(&incident.summary, TextStyle::Strong),
-        match incident.end.and_then(time) {
+        match incident.end.and_then(format_unix_seconds) {
             Some(end) => format!("  Time     {start} to {end}"),
             None => format!("  Time     since {start}, ongoing"),
         },

@@ -13,9 +13,9 @@ use takt_trace_view::slowdown::{
 
 use super::client::ApiRequest;
 use super::json::service_label;
-use super::screen::{TerminalScreen, TextStyle};
-use super::table::TerminalTable;
-use super::units::{DisplayUnit, format_duration};
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::{DisplayUnit, format_duration};
 
 /// Options of `takt query slower`.
 #[derive(Debug, clap::Args)]

@@ -7,10 +7,10 @@ use takt_wire::tempopb::{InstantSeries, QueryInstantResponse, QueryRangeResponse
 
 use super::chart::{self, TimeAxis};
 use super::json::format_attributes;
-use super::screen::{TerminalScreen, TextStyle};
-use super::table::TerminalTable;
-use super::units::DisplayUnit;
 use super::{compare, heatmap};
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::DisplayUnit;
 
 /// Maximum number of series that get a chart. The rest are listed in a table.
 const MAX_CHARTS: usize = 8;

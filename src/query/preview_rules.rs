@@ -6,9 +6,9 @@ use takt_endpoints::parameters::{Q, RULES};
 use takt_endpoints::table::RULE_PREVIEW;
 
 use super::client::ApiRequest;
-use super::screen::TerminalScreen;
-use super::table::TerminalTable;
 use crate::input::encoding::read_file_or_stdin;
+use crate::terminal::screen::TerminalScreen;
+use crate::terminal::table::TerminalTable;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -7,9 +7,9 @@ use opentelemetry_proto::tonic::common::v1::KeyValue;
 use takt_wire::tempopb::{SearchResponse, Span, TraceSearchMetadata};
 
 use super::json::format_attributes;
-use super::screen::{TerminalScreen, TextStyle};
-use super::table::TerminalTable;
-use super::units::{format_duration, format_timestamp};
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::{format_duration, format_timestamp};
 
 pub(super) fn render_traces(response: &SearchResponse, screen: &TerminalScreen) -> String {
     let traces = &response.traces;

@@ -4,9 +4,9 @@ use console::Alignment;
 use takt_analysis::{PeriodTotals, RequestStats, ServiceMapNode, ServiceReport};
 
 use super::json::{service_label, variant_name};
-use super::screen::TerminalScreen;
-use super::table::TerminalTable;
-use super::units::DisplayUnit;
+use crate::terminal::screen::TerminalScreen;
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::DisplayUnit;
 
 /// The part of the report that is printed.
 pub(super) enum ServiceReportSection {

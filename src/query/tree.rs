@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
+use takt_model::format_count;
 use takt_wire::tempopb::TraceByIdResponse;
 
 use super::json::format_attributes;
-use super::units::format_duration;
+use crate::terminal::units::format_duration;
 
 const BAR: usize = 40;
 
@@ -79,10 +80,7 @@ pub(super) fn draw(spans: &[TreeSpan]) -> String {
         .unwrap_or(0);
     let services: BTreeSet<&str> = spans.iter().map(|span| span.service.as_str()).collect();
     let errors = spans.iter().filter(|span| span.error.is_some()).count();
-    let count = |number: usize, noun: &str| {
-        let ending = if number == 1 { "" } else { "s" };
-        format!("{number} {noun}{ending}")
-    };
+    let count = |number: usize, noun: &str| format_count(number as u64, noun);
     let mut out = format!(
         "{}, {}, {}, {}\n\n",
         count(spans.len(), "span"),

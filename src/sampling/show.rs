@@ -2,26 +2,20 @@
 
 use std::fmt::Write as _;
 
-use chrono::{DateTime, SecondsFormat};
 use takt_query_api::results::Anomalies;
 use takt_sampling_ops::{BacktestReport, SamplingExplanation, SamplingOutcome, TrafficVolume};
 
 use crate::query::json::variant_name;
+use crate::terminal::units::format_unix_seconds;
 
 const TOO_LATE: &str = "late spans usually do not change the sampling decision. The exception is a policy that matches single spans and has no sample rate or budget. To wait longer for late spans, increase `ingest.decision_wait`";
-
-/// Formats Unix seconds as an RFC 3339 time.
-fn format_time(seconds: u64) -> Option<String> {
-    let time = DateTime::from_timestamp(seconds.try_into().ok()?, 0)?;
-    Some(time.to_rfc3339_opts(SecondsFormat::Secs, true))
-}
 
 pub(super) fn format_anomalies(response: &Anomalies) -> String {
     let mut out = String::new();
     for found in &response.anomalies {
         let anomaly = &found.anomaly;
         let [since, until] =
-            [anomaly.since, anomaly.until].map(|at| format_time(at).unwrap_or_default());
+            [anomaly.since, anomaly.until].map(|at| format_unix_seconds(at).unwrap_or_default());
         let (service, operation, reason) = (&anomaly.service, &anomaly.operation, &anomaly.why);
         let policy = found.policy.name.as_deref().unwrap_or_default();
         let _infallible = writeln!(
@@ -43,7 +37,7 @@ fn format_percent(fraction: f64) -> String {
 /// Describes the sampling decision for a trace: its outcome, time and policy.
 fn describe_decision(explanation: &SamplingExplanation) -> String {
     let (decided, verdict) = (&explanation.decided, &explanation.decided.verdict);
-    let at = explanation.decided_at.and_then(format_time);
+    let at = explanation.decided_at.and_then(format_unix_seconds);
     let at = at.map(|at| format!(" at {at}")).unwrap_or_default();
     let policy = decided.policy.as_ref().map(|policy| match &policy.name {
         Some(name) => format!("`{name}`"),
@@ -77,7 +71,7 @@ fn trace_notes(explanation: &SamplingExplanation) -> Vec<String> {
     let decided = &explanation.decided;
     let mut notes = Vec::new();
     if let Some(rejection) = &decided.refused
-        && let Some(at) = format_time(rejection.at)
+        && let Some(at) = format_unix_seconds(rejection.at)
     {
         let reason = &rejection.reason;
         notes.push(format!("some of its spans were rejected at {at}: {reason}"));
@@ -120,7 +114,7 @@ pub(super) fn format_explanation(explanation: &SamplingExplanation) -> String {
     for remark in trace_notes(explanation) {
         let _infallible = writeln!(out, "  {remark}");
     }
-    if let Some(until) = explanation.kept_until.and_then(format_time) {
+    if let Some(until) = explanation.kept_until.and_then(format_unix_seconds) {
         let _infallible = writeln!(
             out,
             "  until {until} you can read it, or restore it with `takt sampling restore {id}`"

@@ -7,10 +7,10 @@ use takt_endpoints::responses::SlowQuery;
 
 use super::ProcessSnapshot;
 use super::exposition::label_value;
-use crate::query::screen::{TerminalScreen, TextStyle};
-use crate::query::table::TerminalTable;
-use crate::query::units::DisplayUnit;
 use crate::terminal::escape_for_terminal;
+use crate::terminal::screen::{TerminalScreen, TextStyle};
+use crate::terminal::table::TerminalTable;
+use crate::terminal::units::DisplayUnit;
 
 const DISCARDED: &str = "tempo_discarded_spans_total";
 const UNREAD_REQUESTS: &str = "takt_ingest_unread_requests_total";

@@ -14,8 +14,8 @@ use super::prune::format_unquoted;
 use crate::ctl::attribute_rules::describe_takeover;
 use crate::ctl::show;
 use crate::ctl::update::get_nested_message;
-use crate::query::table::format_table;
 use crate::terminal::escape_for_terminal;
+use crate::terminal::table::format_table;
 
 /// Names of the fields that contain the settings, in both a request and its resource.
 const SETTINGS_FIELDS: [&str; 3] = ["spec", "list", "terms"];

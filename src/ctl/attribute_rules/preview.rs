@@ -8,8 +8,8 @@ use takt_control_wire::takt::admin::v1::overrides_service_client::OverridesServi
 use super::format_output;
 use crate::ctl::call::AdminClient;
 use crate::ctl::show::CtlOutputFormat;
-use crate::query::table::format_table;
 use crate::terminal::escape_for_terminal;
+use crate::terminal::table::format_table;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::ctl) struct PreviewArgs {

@@ -8,7 +8,7 @@ use takt_model::format_fixed_point;
 use crate::ctl::money::format_amount;
 use crate::ctl::text::format_date;
 use crate::input::amount::format_percentage;
-use crate::query::table::format_table;
+use crate::terminal::table::format_table;
 
 /// Units of bytes, each with its power of ten.
 const BYTE_UNITS: [(u32, &str); 4] = [(3, "kB"), (6, "MB"), (9, "GB"), (12, "TB")];

@@ -23,8 +23,14 @@ pub(crate) fn format_timestamp(nanos: u64) -> String {
     DateTime::from_timestamp_nanos(nanos.cast_signed()).to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
+/// Formats Unix seconds as an RFC 3339 time. Returns `None` if they are out of range.
+pub(crate) fn format_unix_seconds(seconds: u64) -> Option<String> {
+    let time = DateTime::from_timestamp(seconds.try_into().ok()?, 0)?;
+    Some(time.to_rfc3339_opts(SecondsFormat::Secs, true))
+}
+
 /// Formats the time of day, with the date if `span_ms` is longer than one day.
-pub(super) fn format_time_of_day(at_ms: i64, span_ms: i64) -> String {
+pub(crate) fn format_time_of_day(at_ms: i64, span_ms: i64) -> String {
     const DAY_MS: i64 = 24 * 60 * 60 * 1000;
     let format = if span_ms > DAY_MS {
         "%m-%d %H:%M"

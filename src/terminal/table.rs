@@ -2,8 +2,8 @@
 
 use console::{Alignment, measure_text_width, pad_str, truncate_str};
 
+use super::escape_for_terminal;
 use super::screen::{TerminalScreen, TextStyle};
-use crate::terminal::escape_for_terminal;
 
 /// Minimum width to which a column is truncated.
 const MIN_COLUMN_WIDTH: usize = 8;

@@ -38,7 +38,7 @@ impl TerminalScreen {
     }
 
     #[cfg(test)]
-    pub(super) fn terminal(columns: usize, colours: bool) -> Self {
+    pub(crate) fn terminal(columns: usize, colours: bool) -> Self {
         Self {
             columns: Some(columns),
             colours,
@@ -51,7 +51,7 @@ impl TerminalScreen {
     }
 
     /// Returns the width for charts.
-    pub(super) fn chart_width(&self) -> usize {
+    pub(crate) fn chart_width(&self) -> usize {
         self.columns.unwrap_or(WIDTH)
     }
 
