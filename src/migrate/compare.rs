@@ -177,9 +177,8 @@ fn selected_queries(args: &Args) -> Result<Vec<(ComparisonKind, &str)>> {
     Ok(queries)
 }
 
-/// Adds the hints with which Takt computes metrics as Tempo does by default, unless the query sets them. Takt then
-/// ignores sample rates, and uses Tempo's buckets for quantiles and histograms.
-fn with_tempo_defaults(text: &str) -> Result<String> {
+/// Adds `precise=false` to a query with quantiles or histograms, so that Takt estimates them as Tempo does.
+fn with_tempo_buckets(text: &str) -> Result<String> {
     let mut query = takt_traceql::parse(text).map_err(|error| anyhow!(error.explain(text)))?;
     let mut has_buckets = false;
     if let QueryBody::Metrics(expr) = &query.body {
@@ -190,15 +189,14 @@ fn with_tempo_defaults(text: &str) -> Result<String> {
             );
         });
     }
-
-    for (name, is_needed) in [("extrapolate", true), ("precise", has_buckets)] {
-        if is_needed && query.hint(name).is_none() {
-            query.hints.push(Hint {
-                name: name.to_owned(),
-                value: Static::Bool(false),
-            });
-        }
+    if !has_buckets || query.hint("precise").is_some() {
+        return Ok(text.to_owned());
     }
+
+    query.hints.push(Hint {
+        name: "precise".to_owned(),
+        value: Static::Bool(false),
+    });
     Ok(query.to_string())
 }
 
@@ -342,7 +340,7 @@ impl<'a> ServerComparator<'a> {
         query: &str,
         window: ComparisonWindow,
     ) -> Result<[NormalizedItems; 2]> {
-        let query = with_tempo_defaults(query)?;
+        let query = with_tempo_buckets(query)?;
         let request = window
             .request(&table::METRICS_RANGE)
             .with(Q, query)

@@ -128,13 +128,8 @@ fn trace_sizes(corpus: &Corpus, requests: Range<usize>) -> BTreeMap<String, u64>
 }
 
 /// Returns the number of spans that a server finds, and the reason if the result is partial.
-/// `hints` is appended to the query. Without hints, each stored span counts once, although some
-/// spans of the shop corpus have a sample rate.
+/// `hints` is appended to the query.
 pub(super) async fn count(server: &Server, hints: &str) -> anyhow::Result<(u64, Option<String>)> {
-    let hints = match hints {
-        "" => " with (extrapolate=false)",
-        hints => hints,
-    };
     let query = format!("{{ }} | count_over_time(){hints}");
     let all_time = [("q", query.as_str()), ("start", "1"), ("end", "4000000000")];
     let response = server

@@ -188,7 +188,7 @@ async fn check_corpus(client: &Client, corpus: &Corpus) -> anyhow::Result<()> {
         ensure!(found == *spans, "{found} of {spans} spans of {id}");
     }
     let query = [
-        ("q", "{ } | count_over_time() with (extrapolate=false)"),
+        ("q", "{ } | count_over_time()"),
         ("start", "1789999000"),
         ("end", "1790002000"),
     ];

@@ -102,8 +102,7 @@ class CorpusRequest:
 def read_corpus() -> list[CorpusRequest]:
     """Each request in the file follows its length, which is a little-endian 32-bit integer."""
     with zstandard.open(CORPUS, "rb") as file:
-        # The expected results count each span once, so the spans must have no sample rate.
-        data = file.read().replace(b"ot=th:8", b"ot=th:0")
+        data = file.read()
     requests, offset = [], 0
     while offset < len(data):
         end = offset + 4 + int.from_bytes(data[offset : offset + 4], "little")

@@ -80,8 +80,7 @@ async fn turning_on_sampling_between_two_copies_changes_no_bill_and_no_estimate(
     server.settle().await.unwrap();
     send_traces(&server, &traces).await;
     assert_eq!(billed(&[&server]).await, once);
-    let estimate = complete_count(&server, " with (extrapolate=true)").await;
-    assert_eq!(estimate, 20 * SPANS_PER_TRACE);
+    assert_eq!(complete_count(&server, "").await, 20 * SPANS_PER_TRACE);
 }
 
 /// The request has one trace, so only its owner's journal stalls. The other processes would accept the retries.

@@ -26,13 +26,13 @@ const editor = (page: Page) => page.getByRole("textbox", { name: "TraceQL query"
 const facet = (page: Page, name: string) => page.getByRole("group", { name, exact: true });
 const table = (page: Page, name = "Traces") => page.getByRole("table", { name });
 const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name });
-/** The search page for the whole corpus, which has two environments. Its spans with `ot=th:8` count twice. */
+/** The search page for the whole corpus, which has two environments. */
 const SEARCH = "traces?environment=*";
 const open = (page: Page, q: string) => page.goto(`${SEARCH}&q=${encodeURIComponent(q)}`);
 
 test("facets build the query, and an error search names the service that failed", async ({ page }) => {
   await page.goto(SEARCH);
-  await facet(page, "Status").getByRole("checkbox", { name: "error 365" }).click();
+  await facet(page, "Status").getByRole("checkbox", { name: "error 357" }).click();
   await expect(editor(page)).toHaveText("{ status = error }");
   // The error of the newest trace also failed the storefront and the gateway.
   const newest = table(page).getByRole("row").nth(1);
@@ -42,9 +42,9 @@ test("facets build the query, and an error search names the service that failed"
 
   await newest.hover();
   await newest.getByRole("button", { name: "Filter by catalog" }).click();
-  await expect(facet(page, "Service").getByRole("checkbox", { name: "catalog 34" })).toBeChecked();
-  await facet(page, "Service").getByRole("checkbox", { name: "auth 20" }).click();
-  await expect(facet(page, "Status").getByRole("checkbox", { name: "error 54" })).toBeChecked();
+  await expect(facet(page, "Service").getByRole("checkbox", { name: "catalog 33" })).toBeChecked();
+  await facet(page, "Service").getByRole("checkbox", { name: "auth 19" }).click();
+  await expect(facet(page, "Status").getByRole("checkbox", { name: "error 52" })).toBeChecked();
   await button(page, /^Remove filter \(resource/).click();
   await expect(editor(page)).toHaveText("{ status = error }");
   await facet(page, "Service").getByRole("button", { name: "Exclude storefront" }).click();
@@ -127,7 +127,7 @@ test("a region of the heat map is selected with the mouse or the keyboard", asyn
   await page.mouse.down();
   await page.mouse.move(x + width - 1, y + (height * 2.5) / 16);
   await page.mouse.up();
-  await expect(page.getByText(/^1,141 spans, 268 ms to 2.15 s/)).toBeVisible();
+  await expect(page.getByText(/^1,106 spans, 268 ms to 2.15 s/)).toBeVisible();
   expect(await accessibilityViolations(page)).toEqual([]);
   await button(page, "What is different?").click();
   const differences = page.getByRole("heading", { name: "What is different?", level: 1 });
@@ -202,8 +202,8 @@ test("by(), histograms, compare() and arithmetic are drawn, and partial results 
   await expect(page.getByRole("application")).toHaveCount(3);
 
   await open(page, "{ } | compare({ status = error })");
-  await expect(page.getByText("Selection: 365 spans")).toBeVisible();
-  await expect(page.getByRole("region", { name: "span.http.response.status_code" })).toContainText(/500.*21\.4 %/);
+  await expect(page.getByText("Selection: 357 spans")).toBeVisible();
+  await expect(page.getByRole("region", { name: "span.http.response.status_code" })).toContainText(/500.*21\.8 %/);
 
   await open(page, "({ } | rate() by (kind)) / ({ } | rate()) with (sample=0.5)");
   await expect(table(page, "Series").getByRole("row")).toHaveCount(6);
@@ -221,7 +221,7 @@ test("a time range that is too long for the charts still has traces and filters"
   expect(await accessibilityViolations(page)).toEqual([]);
 
   await button(page, "Narrow to the last 24 hours").click();
-  await expect(facet(page, "Status").getByRole("checkbox", { name: "error 365" })).toBeChecked();
+  await expect(facet(page, "Status").getByRole("checkbox", { name: "error 357" })).toBeChecked();
   await expect(page.getByRole("img", { name: "Spans per second" }).locator("canvas")).toBeVisible();
   expect(params(page).since).toBe("86400");
 });

@@ -278,7 +278,7 @@ impl RoleBench<'_> {
         let now = load::now()?.as_secs();
         let (start, end) = ((now - 7200).to_string(), (now + 60).to_string());
         let question = [
-            ("q", "{ } | count_over_time() with (extrapolate=false)"),
+            ("q", "{ } | count_over_time()"),
             ("start", &start),
             ("end", &end),
         ];

@@ -69,13 +69,13 @@ const PAGED_SEARCHES: &[&str] = &[
 /// Rollups answer a query with whole minutes. Their best exemplar is that of a scan. [`assert_exemplars`] checks the others.
 const WHOLE_MINUTES: &str = "start=3000&end=9000&step=60&exemplars=1";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
-const STORED_COUNT: &str = "{ } | count_over_time() by (status) with (extrapolate=false)";
+const WEIGHTED_COUNT: &str = "{ } | count_over_time() by (status) with (extrapolate=true)";
 
 const RANGE_QUERIES: &[(&str, &str)] = &[
     (RATE, WHOLE_MINUTES),
     (RATE, "start=6240&end=6480&step=120&exemplars=1"),
     (RATE, "start=3000&end=9000&step=59"),
-    (STORED_COUNT, WHOLE_MINUTES),
+    (WEIGHTED_COUNT, WHOLE_MINUTES),
     ("{ nestedSetParent < 0 } | rate()", WHOLE_MINUTES),
     (
         "{ } | quantile_over_time(duration, .5, .99) by (name)",
@@ -93,8 +93,8 @@ const RANGE_QUERIES: &[(&str, &str)] = &[
 
 const INSTANT_QUERIES: &[(&str, &str)] = &[
     (RATE, "start=3000&end=9000"),
-    (STORED_COUNT, "start=3000&end=9000"),
-    (STORED_COUNT, "start=6130&end=6400"),
+    (WEIGHTED_COUNT, "start=3000&end=9000"),
+    (WEIGHTED_COUNT, "start=6130&end=6400"),
     (
         r#"{ .order.id = "order-50" } >> { } | count_over_time()"#,
         "start=6300&end=6400",
@@ -161,7 +161,7 @@ async fn results(executor: &Executor, tenants: &str) -> Results {
     };
     for (label, path) in queries() {
         let mut result = comparable(&path, &get(&path).await);
-        if path.contains("/metrics/") {
+        if label.contains("extrapolate") {
             // The message states a margin of error, which depends on how the traces are split.
             result["body"]["message"].take();
         }

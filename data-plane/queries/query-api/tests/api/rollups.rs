@@ -243,35 +243,6 @@ async fn the_attributes_that_a_tenant_adds_reach_old_blocks_unless_they_have_too
 }
 
 #[tokio::test]
-async fn a_senders_sample_rate_counts_in_a_tenant_without_policies() {
-    let spans = [("1", "ot=th:c"), ("2", "ot=th:8"), ("3", "")]
-        .map(|(trace, state)| span(trace, 1).state(state).at(3601, 5));
-    let fixture = Fixture::open(Settings::default());
-    let count = async |query: &str| {
-        let process = fixture.start_process(Settings::default());
-        let path = range_query(query, "start=3600&end=3720&step=60");
-        let body = process.get(&path).await.json();
-        let samples = body["series"][0]["samples"].as_array().unwrap().iter();
-        samples.filter_map(|it| it["value"].as_f64()).sum::<f64>()
-    };
-    fixture.send(SINGLE, &spans).await;
-    fixture.store_live(SINGLE).await;
-    fixture
-        .maintenance(SINGLE, stripes_of(1 << 16))
-        .merge_all_blocks()
-        .await;
-
-    // A rollup cannot evaluate a filter on the duration, so the second query scans.
-    let counts = [
-        count("{ } | count_over_time()").await,
-        count("{ duration < 1000h } | count_over_time()").await,
-        count("{ } | count_over_time() with (extrapolate=false)").await,
-    ];
-    assert_eq!(Vec::from(counts), vec![7.0, 7.0, 3.0]);
-    fixture.close().await;
-}
-
-#[tokio::test]
 async fn a_filter_reads_only_its_part_of_a_large_rollup() {
     // Random durations and sample weights make the cells large.
     let spans = (0..93_600_u64).map(|n| {

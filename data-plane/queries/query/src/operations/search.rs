@@ -13,7 +13,7 @@ use takt_traceql::Order;
 use takt_wire::tempopb::SearchResponse;
 
 use super::cells::{PendingCellRequests, merge, query_other_cells, route_to_cells};
-use super::series::extrapolate_by_default;
+use super::series::enable_extrapolation;
 use crate::base::error::{InvalidRequest, QueryError};
 use crate::base::request::{self, SearchCriteria};
 use crate::base::response::QueryResponse;
@@ -108,14 +108,7 @@ pub async fn plan_search(
         options.spans_per_set = 1;
     } else {
         warnings.extend(hints::normalize(&mut query));
-        // In a search, the hint adds the sample rate to each result.
-        let is_sampled = |tenant: &TenantId| {
-            let view = context.executor().view();
-            view.sampling.may_have_weighted_spans(tenant)
-        };
-        if tenants.iter().any(is_sampled) {
-            extrapolate_by_default(&mut query);
-        }
+        enable_extrapolation(context, tenants, &mut query);
     }
     let search = plan::CompiledSearch::new(&takt_traceql::optimise(query), window, options)?;
     let plan = QueryPlan::Search(search);

@@ -1,6 +1,7 @@
 //! Metrics queries: computes time series, or one value per series, from the matching spans.
 //!
-//! Spans count with their sample weights in every tenant, because a sender can sample too.
+//! If one tenant of a query uses sampling, the spans of all of its tenants count with their
+//! weights.
 
 mod undercount;
 
@@ -180,8 +181,24 @@ pub async fn plan_metrics(
     })
 }
 
-/// Adds the `extrapolate` hint, unless the query sets it.
-pub(super) fn extrapolate_by_default(query: &mut Query) {
+/// Adds the `extrapolate` hint for sampled tenants and for confidence bounds, unless the query sets it.
+pub(crate) fn enable_extrapolation(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    query: &mut Query,
+) {
+    let view = context.executor().view();
+    let is_sampled = tenants
+        .iter()
+        .any(|tenant| view.sampling.may_have_weighted_spans(tenant));
+    if is_sampled || query.hint(BOUND).is_some() {
+        extrapolate_by_default(query);
+    }
+}
+
+/// Adds the `extrapolate` hint, unless the query sets it. Analyses do this in every tenant, because
+/// a sender that lowers its sample rate must not look like a loss of traffic.
+pub(crate) fn extrapolate_by_default(query: &mut Query) {
     if query.hint(EXTRAPOLATE).is_none() {
         query.hints.push(Hint {
             name: EXTRAPOLATE.to_owned(),
@@ -190,14 +207,14 @@ pub(super) fn extrapolate_by_default(query: &mut Query) {
     }
 }
 
-/// Calls [`extrapolate_by_default`], and returns the warnings about extrapolated values. Rejects a `bound` hint whose result would be wrong.
+/// Calls [`enable_extrapolation`], and returns the warnings about extrapolated values. Rejects a `bound` hint whose result would be wrong.
 pub(crate) fn prepare_extrapolation(
     context: &RequestContext,
     tenants: &[TenantId],
     query: &mut Query,
     routes: &TenantsByCell,
 ) -> Result<Vec<String>, InvalidRequest> {
-    extrapolate_by_default(query);
+    enable_extrapolation(context, tenants, query);
     let executor = context.executor();
     let view = executor.view();
     let mut sets = tenants

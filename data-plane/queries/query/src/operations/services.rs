@@ -16,7 +16,7 @@ use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_model::{TenantId, TimeRange};
 use takt_trace::rollup::RollupDetailLevel;
 
-use super::series::{prepare_extrapolation, route_metrics};
+use super::series::{extrapolate_by_default, prepare_extrapolation, route_metrics};
 use crate::base::error::QueryError;
 use crate::base::response::QueryResponse;
 use crate::base::work::{QueryHandle, buffered_in_order, with_eval_context};
@@ -109,6 +109,7 @@ pub async fn count_spans_by_service(
     }));
     let tenants = &routes.local[..];
     let mut query = build_count_query(request)?;
+    extrapolate_by_default(&mut query);
     let mut warnings = prepare_extrapolation(context, tenants, &mut query, &routes)?;
     warnings.extend(request.filter.into_iter().flat_map(takt_traceql::warnings));
     let plan = plan::compile_without_exemplars(context.settings(), &query, request.interval())?;

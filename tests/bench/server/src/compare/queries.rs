@@ -11,8 +11,6 @@ use tokio::time::Instant;
 
 /// Relative difference that two values may have, because the servers add floating-point numbers in different orders.
 const TOLERANCE: f64 = 1e-6;
-/// The hints with which Takt computes metrics as Tempo does by default.
-const TEMPO_DEFAULTS: &str = "with (extrapolate=false, precise=false)";
 
 #[derive(Debug)]
 pub(super) struct Query {
@@ -103,7 +101,8 @@ impl Query {
             }
             QueryKind::Metrics { step_seconds } => {
                 let step = Some(("step", format!("{step_seconds}s")));
-                let query = format!("{} {TEMPO_DEFAULTS}", self.text);
+                // With this hint, Takt estimates quantiles as Tempo does.
+                let query = format!("{} with (precise=false)", self.text);
                 get_traceql(client, "/api/metrics/query_range", &query, range, step).await
             }
         };
@@ -117,7 +116,7 @@ impl Query {
 
 /// Returns the number of spans that the server finds in a time range.
 pub(super) async fn count_spans(client: &Client, range: &Range<u64>) -> anyhow::Result<f64> {
-    let query = "{ } | count_over_time() with (extrapolate=false)";
+    let query = "{ } | count_over_time()";
     let answer = get_traceql(client, "/api/metrics/query", query, range, None).await?;
     Ok(answer.json()?["series"][0]["value"].as_f64().unwrap_or(0.0))
 }

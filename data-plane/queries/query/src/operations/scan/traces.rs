@@ -16,7 +16,7 @@ use crate::base::work::{QueryHandle, RunningQuery};
 use crate::executor::context::RequestContext;
 use crate::merge::{MergedResult, QueryExecution};
 use crate::operations::cells::route_to_cells;
-use crate::operations::series::prepare_extrapolation;
+use crate::operations::series::{extrapolate_by_default, prepare_extrapolation};
 use crate::plan::hints::{self, EXTRAPOLATE};
 use crate::plan::{self, QueryPlan};
 use crate::sources::source_table::SpanSource;
@@ -69,6 +69,7 @@ impl<'a> TraceReader<'a> {
         let whole = compile_search(&query, &(range.start.0..range.end.0), 1)?;
         let whole = QueryPlan::Search(whole);
         let mut weighted = query.clone();
+        extrapolate_by_default(&mut weighted);
         let estimates = prepare_extrapolation(&context, tenants, &mut weighted, &places)?;
         let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
 
