@@ -1,5 +1,8 @@
 # The everyday commands. Each `targets.mk` below has the commands of its directory.
 # `make help` lists the targets that have a `##` comment.
+#
+# Set a target's environment in its recipe. A target-specific variable also reaches the target's
+# prerequisites, such as apt, and make 4.3 exports it to them even if it is `private`.
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/takt/target
 export TOOLS ?= $(HOME)/.cache/takt/tools
@@ -44,10 +47,10 @@ include deploy/targets.mk
 run: quick ## Start the server on localhost with its data in ./takt-data (CONFIG=FILE)
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
 
-demo: CREDENTIALS = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
+DEMO_CREDENTIALS = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
 demo: quick ## Send example traces to that server and print their incident (LIVE=1, OTLP=URL, API=URL, TOKEN, TENANT)
-	$(QUICK) demo $(if $(LIVE),--live) $(if $(OTLP),--endpoint $(OTLP)) $(CREDENTIALS)
-	$(QUICK) query incidents $(if $(API),--endpoint $(API)) $(CREDENTIALS)
+	$(QUICK) demo $(if $(LIVE),--live) $(if $(OTLP),--endpoint $(OTLP)) $(DEMO_CREDENTIALS)
+	$(QUICK) query incidents $(if $(API),--endpoint $(API)) $(DEMO_CREDENTIALS)
 
 check: lint build-tests test-tools ## Run the linters and the quickest tests
 	$(NEXTEST) --tests --filterset 'not (binary(end_to_end) | binary(api) | test(/^differential::/))'
@@ -55,7 +58,6 @@ check: lint build-tests test-tools ## Run the linters and the quickest tests
 
 # `test-all` runs the property tests with all their cases.
 QUICK_SIZES := PROPTEST_CASES=16
-test-all: QUICK_SIZES :=
 
 test: native ## Run the tests that need only Rust, Node and Python
 	@$(QUICK_SIZES) $(STAGES) --setup build-tests test-tools \
@@ -63,7 +65,8 @@ test: native ## Run the tests that need only Rust, Node and Python
 		--parallel test-compat-files test-console-units test-runner \
 		--note '`make test-all` adds the tests that need other servers or a browser, or that take long.'
 
-test-all: test ## Run every test suite, and install the servers and the browser that they need
+test-all: ## Run every test suite, and install the servers and the browser that they need
+	@$(MAKE) --no-print-directory test QUICK_SIZES=
 	@$(FAULT_SIZES) $(STAGES) --setup build-programs tools \
 		--serial test-programs test-random test-servers test-console sim sim-journal fuzz \
 		--parallel test-deploy test-docs test-sdks scale-test cluster-test sampling-test crash-test \

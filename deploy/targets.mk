@@ -2,7 +2,7 @@
 
 .PHONY: cluster scale roles test-deploy upgrade-test kubernetes-test dist-binary image release release-key
 
-cluster: ## Run three control plane voters, with their data in ./takt-cluster
+cluster: native ## Run three control plane voters, with their data in ./takt-cluster
 	$(BUILD_RELEASE) --bin takt
 	deploy/cluster/run $(RELEASE_DIR)/takt
 
@@ -18,27 +18,26 @@ test-deploy: $(PYTHON) $(VERSITYGW) debian-packages ## Test the chart, Compose f
 upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) $(HAPROXY) ## Upgrade and roll back the chart's deployments under load, and start the Compose files (BEFORE=BINARY)
 	$(UNITTEST) deploy/tests '*_in_full.py'
 
-kubernetes-test: export KUBE_APISERVER ?= kube-apiserver
-kubernetes-test: export ETCD ?= etcd
+KUBE_APISERVER ?= kube-apiserver
+ETCD ?= etcd
 kubernetes-test: $(PYTHON) ## Install, upgrade and roll back the chart on a local API server (KUBE_APISERVER=FILE, ETCD=FILE)
-	@command -v "$$KUBE_APISERVER" && command -v "$$ETCD" \
+	@command -v "$(KUBE_APISERVER)" && command -v "$(ETCD)" \
 		|| { echo 'make kubernetes-test needs kube-apiserver and etcd on PATH, or KUBE_APISERVER=FILE and ETCD=FILE' >&2; exit 1; }
-	$(UNITTEST) deploy/tests api_server.py
+	KUBE_APISERVER="$(KUBE_APISERVER)" ETCD="$(ETCD)" $(UNITTEST) deploy/tests api_server.py
 
 # The binary contains no path of this machine, and no time except that of the last commit. The
 # recipe does not set RUSTFLAGS, which would replace the flags in .cargo/config.toml.
-image release dist-binary: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
-dist-binary: PATHS = $(CURDIR)=/takt $(or $(CARGO_HOME),$(HOME)/.cargo)=/cargo $(CARGO_TARGET_DIR)=/target
-dist-binary: native console
-	CFLAGS="$(PATHS:%=-ffile-prefix-map=%)" CXXFLAGS="$(PATHS:%=-ffile-prefix-map=%)" \
-		cargo build --locked --profile dist --bin takt --config 'build.rustflags = [$(PATHS:%="--remap-path-prefix=%",)]'
+SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
+BUILD_PATHS = $(CURDIR)=/takt $(or $(CARGO_HOME),$(HOME)/.cargo)=/cargo $(CARGO_TARGET_DIR)=/target
+dist-binary: native console deploy-tools
+	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
+		CFLAGS="$(BUILD_PATHS:%=-ffile-prefix-map=%)" CXXFLAGS="$(BUILD_PATHS:%=-ffile-prefix-map=%)" \
+		cargo build --locked --profile dist --bin takt --config 'build.rustflags = [$(BUILD_PATHS:%="--remap-path-prefix=%",)]'
 
 image: deploy-tools $(if $(BINARY),,dist-binary) ## Build the container image as dist/takt.image.tar (BINARY=FILE)
 	mkdir -p dist
 	deploy/release/image $(or $(BINARY),$(CARGO_TARGET_DIR)/dist/takt) dist/takt.image.tar
 
-release: export ZSTD_CLEVEL ?= 19
-release: export DPKG_DEB_COMPRESSOR_LEVEL ?= $(ZSTD_CLEVEL)
 release: release-key deploy-tools $(PYTHON) $(if $(BINARY),,dist-binary) ## Build and sign all packages, the image, the chart and the SDKs in dist/release (KEY=SSH_KEY_FILE, BINARY=FILE)
 	rm -rf dist/release
 	TOOLS=$(TOOLS) PATH="$$PATH:$(TOOLS)/python/bin" deploy/release/package $(or $(BINARY),$(CARGO_TARGET_DIR)/dist/takt) dist/release $(KEY)

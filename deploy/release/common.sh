@@ -15,6 +15,7 @@ version=$("$binary" --version | cut -d' ' -f2)
 architecture=$(dpkg --print-architecture)
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$source" log -1 --format=%ct)} || die "this is no checkout: set SOURCE_DATE_EPOCH"
 export SOURCE_DATE_EPOCH
+export ZSTD_CLEVEL=${ZSTD_CLEVEL:-19}
 work=$(mktemp --directory)
 trap 'rm -rf "$work"' EXIT
 

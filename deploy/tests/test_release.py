@@ -41,7 +41,7 @@ def setUpModule():
 
 
 def package(name: str, umask: int, zone: str):
-    hurry = {"ZSTD_CLEVEL": "1", "ZIP_LEVEL": "0", "DPKG_DEB_COMPRESSOR_LEVEL": "1"}
+    hurry = {"ZSTD_CLEVEL": "1", "ZIP_LEVEL": "0"}
     environment = os.environ | hurry | {"TZ": zone, "PATH": f"{os.environ['PATH']}:{TOOLS}/python/bin"}
     run(ROOT / "deploy/release/package", WORK / "takt", WORK / name, WORK / "key", env=environment, umask=umask)
 

@@ -24,12 +24,12 @@ verify: $(READY) ## the README's examples are one module, which begins with the 
 	$(BIN)/ruff check --quiet
 	$(PYTHON) -m mypy --cache-dir $(HERE)/mypy src tests generate.py build/readme.py
 
-test: export PYTHONPATH := $(CURDIR)/build/installed
+WITH_WHEEL := PYTHONPATH=$(CURDIR)/build/installed
 test: $(READY) ## all of it against the wheel, installed in an empty directory
 	rm -rf build/installed
 	$(PYTHON) -m pip install --quiet --disable-pip-version-check --root-user-action ignore --no-index --no-deps --no-build-isolation --target build/installed .
-	$(BIN)/python -m unittest discover --start-directory tests
-	$(BIN)/python ../scenario/run.py --takt $(TAKT) --example '$(BIN)/python examples/tenants.py' --tour '$(BIN)/python -u tests/tour.py' -- $(BIN)/python tests/driver.py
+	$(WITH_WHEEL) $(BIN)/python -m unittest discover --start-directory tests
+	$(WITH_WHEEL) $(BIN)/python ../scenario/run.py --takt $(TAKT) --example '$(BIN)/python examples/tenants.py' --tour '$(BIN)/python -u tests/tour.py' -- $(BIN)/python tests/driver.py
 
 dist: $(READY) ## wheel and sdist, in OUT
 	$(PYTHON) -m hatchling build --directory $(or $(OUT),build)

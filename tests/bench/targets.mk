@@ -24,11 +24,11 @@ bench-roles: $(KAFKA) ## Measure separate roles with Kafka: CPU time, delay unti
 	$(BUILD_RELEASE) --bin takt --bin takt-bench
 	$(RELEASE_DIR)/takt-bench --roles $(dir $(KAFKA)) --takt $(RELEASE_DIR)/takt $(BENCH_ARGS)
 
-bench-availability: EVENTS = events --modes $(MODE) --cases $(CASES) $(BEFORE:%=--before %)
+AVAILABILITY_EVENTS = events --modes $(MODE) --cases $(CASES) $(BEFORE:%=--before %)
 bench-availability: $(BENCH_PYTHON) $(if $(filter kafka,$(or $(MODE),kafka)),$(KAFKA)) ## Measure what clients see while a cluster restarts, fails or upgrades (MODE=bucket|sampling|kafka, CASES, BINARY, BEFORE, BENCH_ARGS=--help)
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
 	PYTHONPATH=tests/bench/growth $(TOOLS)/bench-python/bin/python tests/bench/availability --takt $(BENCH_BINARY) \
-		--dir $(CARGO_TARGET_DIR)/bench-availability --kafka-jars $(dir $(KAFKA)) $(or $(BENCH_ARGS),$(EVENTS))
+		--dir $(CARGO_TARGET_DIR)/bench-availability --kafka-jars $(dir $(KAFKA)) $(or $(BENCH_ARGS),$(AVAILABILITY_EVENTS))
 
 bench-control: ## Measure the control plane with long histories, large logs and three voters
 	$(BUILD_RELEASE) --bin takt-bench-control

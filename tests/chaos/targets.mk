@@ -49,7 +49,7 @@ store-test: ## Send 50,000 spans a second while the object store is unavailable 
 
 # The senders need more open files than the usual soft limit. The program lowers it again for the
 # servers.
-soak: SOAK_DIR = $(if $(BINARY),$(DEBUG_DIR),$(RELEASE_DIR))
+SOAK_DIR = $(if $(BINARY),$(DEBUG_DIR),$(RELEASE_DIR))
 soak: native $(CONSOLE) $(SEAWEEDFS) ## Run a cluster for an hour with TLS, sampling and kills (SOAK_SECONDS, SENDERS, TENANTS, SPANS_PER_SECOND, BINARY=FILE)
 	$(if $(BINARY),$(BUILD),$(BUILD_RELEASE) --bin takt) --bin takt-chaos
 	ulimit -Sn $$(ulimit -Hn) && $(SOAK_DIR)/takt-chaos soak \
@@ -60,8 +60,8 @@ soak: native $(CONSOLE) $(SEAWEEDFS) ## Run a cluster for an hour with TLS, samp
 short-soak: chaos ## Run the soak test for a minute, with fewer senders and the debug build
 	$(MAKE) soak BINARY=$(DEBUG_DIR)/takt SOAK_SECONDS=60 TENANTS=20 SENDERS=300 SPANS_PER_SECOND=200
 
-sim: ONE_SEED = --seed $(SEED) $(TRACE:%=--trace %) $(FLAW:%=--flaw %)
-sim: MANY_SEEDS = --seeds $(SEEDS) $(FIRST:%=--first %) $(SIM_SECONDS:%=--within %)
+ONE_SEED = --seed $(SEED) $(TRACE:%=--trace %) $(FLAW:%=--flaw %)
+MANY_SEEDS = --seeds $(SEEDS) $(FIRST:%=--first %) $(SIM_SECONDS:%=--within %)
 sim: ## Simulate faults in the control plane (SEEDS, FIRST; or SEED with TRACE=FILE, FLAW=NAME)
 	$(BUILD) --bin sim
 	$(DEBUG_DIR)/sim $(if $(SEED),$(ONE_SEED),$(MANY_SEEDS))
