@@ -60,7 +60,7 @@ model-test: test-tools ## Compare queries, alerts and bills with models, on rand
 		$(NEXTEST) --test api --bin takt --run-ignored only --no-capture \
 		differential::model serve::tests::model
 
-differential: ## Compare the query engine with a reference evaluator, on random queries (CASES, SEED)
+differential: native ## Compare the query engine with a reference evaluator, on random queries (CASES, SEED)
 	$(BUILD_RELEASE) --example differential
 	$(RELEASE_DIR)/examples/differential $(or $(CASES),1000000) $(SEED)
 

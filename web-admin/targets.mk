@@ -26,7 +26,7 @@ test-console: build-tests $(MODULES) $(CHROMIUM) $(NODE) $(COLLECTOR) $(ASSISTAN
 test-console-small: build-tests $(MODULES) $(CHROMIUM) $(NODE) ## Run the browser tests of CI, which leaves out those tagged @large
 	$(BROWSER_TESTS) --grep-invert '@quiet|@large' $(TESTS)
 
-budgets: $(CHROMIUM) $(CONSOLE) ## Measure the size and speed of the console's pages; use an idle machine
+budgets: native $(CHROMIUM) $(CONSOLE) ## Measure the size and speed of the console's pages; use an idle machine
 	$(BUILD_RELEASE) --bin takt
 	$(call playwright,$(RELEASE_DIR)/takt) --project budgets --workers 1
 

@@ -9,18 +9,18 @@ INSTALL_CLICKHOUSE := $(TOOLS)/bench-python/bin/python -m pip install --quiet --
 .PHONY: bench bench-scale bench-roles bench-control bench-blocks bench-maintenance bench-growth bench-company bench-quantiles bench-volume bench-rules \
 	bench-availability bench-isolation bench-sampling bench-generator bench-incidents bench-incident-cost bench-root-cause bench-rules-worst-case compare-imports
 
-bench: ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
+bench: native ## Measure ingestion, queries and storage against the baseline (RECORD=1, PEER=URL or a Tempo binary, PEER_ONLY=1, BINARY)
 	$(BUILD_RELEASE) $(if $(BINARY),,--bin takt) --bin takt-bench
 	$(RELEASE_DIR)/takt-bench --takt $(BENCH_BINARY) $(PEER:%=--peer %) \
 		$(if $(PEER_ONLY),--peer-only) $(if $(RECORD),--record) $(BENCH_ARGS)
 	$(if $(PEER_ONLY),,cargo run --locked --release --package takt-gateway --example cost)
 	$(if $(PEER_ONLY),,cargo run --locked --release --package takt-meter --example metering)
 
-bench-scale: ## Compare one process with three on the same cores (BEFORE)
+bench-scale: native ## Compare one process with three on the same cores (BEFORE)
 	$(BUILD_RELEASE) --bin takt --bin takt-bench
 	$(RELEASE_DIR)/takt-bench --scale --takt $(RELEASE_DIR)/takt $(BEFORE:%=--before %) $(BENCH_ARGS)
 
-bench-roles: $(KAFKA) ## Measure separate roles with Kafka: CPU time, delay until a span is found, and backlogs
+bench-roles: native $(KAFKA) ## Measure separate roles with Kafka: CPU time, delay until a span is found, and backlogs
 	$(BUILD_RELEASE) --bin takt --bin takt-bench
 	$(RELEASE_DIR)/takt-bench --roles $(dir $(KAFKA)) --takt $(RELEASE_DIR)/takt $(BENCH_ARGS)
 
@@ -30,11 +30,11 @@ bench-availability: $(BENCH_PYTHON) $(if $(filter kafka,$(or $(MODE),kafka)),$(K
 	PYTHONPATH=tests/bench/growth $(TOOLS)/bench-python/bin/python tests/bench/availability --takt $(BENCH_BINARY) \
 		--dir $(CARGO_TARGET_DIR)/bench-availability --kafka-jars $(dir $(KAFKA)) $(or $(BENCH_ARGS),$(AVAILABILITY_EVENTS))
 
-bench-control: ## Measure the control plane with long histories, large logs and three voters
+bench-control: native ## Measure the control plane with long histories, large logs and three voters
 	$(BUILD_RELEASE) --bin takt-bench-control
 	$(RELEASE_DIR)/takt-bench-control $(BENCH_ARGS)
 
-bench-blocks: ## Measure lookups among 100,000 blocks of 1,000 tenants, with a store latency of 20 ms
+bench-blocks: native ## Measure lookups among 100,000 blocks of 1,000 tenants, with a store latency of 20 ms
 	$(BUILD_QUICK) --bin takt-bench-blocks
 	$(QUICK)-bench-blocks $(BENCH_ARGS)
 
@@ -75,11 +75,11 @@ bench-rules-worst-case: $(BENCH_PYTHON) ## Measure the worst values for attribut
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
 	$(TOOLS)/bench-python/bin/python tests/bench/growth/rules_worst_case.py --takt $(BENCH_BINARY) $(BENCH_ARGS)
 
-bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## Measure sampling decisions, and which faults of the Nezha data set are kept (NEZHA=DIR)
+bench-sampling: native $(if $(NEZHA),$(TAIL_SAMPLING)) ## Measure sampling decisions, and which faults of the Nezha data set are kept (NEZHA=DIR)
 	$(BUILD_RELEASE) --bin takt --example sampling
 	$(RELEASE_DIR)/examples/sampling $(RELEASE_DIR)/takt $(if $(NEZHA),$(NEZHA) $(TAIL_SAMPLING))
 
-bench-generator: ## Measure the metrics generator per span and per series
+bench-generator: native ## Measure the metrics generator per span and per series
 	cargo run --locked --release --package takt-generator --example generator
 
 bench-incidents: $(BENCH_PYTHON) ## Measure how often incidents name the right cause, and count false incidents (BENCH_ARGS=--help, BINARY)
@@ -90,7 +90,7 @@ bench-incident-cost: $(BENCH_PYTHON) ## Measure background detection on the comp
 	$(if $(BINARY),,$(BUILD_RELEASE) --bin takt)
 	$(TOOLS)/bench-python/bin/python tests/bench/growth/incident_cost.py --takt $(BENCH_BINARY) $(BENCH_ARGS)
 
-bench-root-cause: ## Measure how often "Why is it slower?" names the faulty service (NEZHA=DIR, DAYS)
+bench-root-cause: native ## Measure how often "Why is it slower?" names the faulty service (NEZHA=DIR, DAYS)
 	$(if $(NEZHA),,$(error set NEZHA to a checkout of https://github.com/IntelligentDDS/Nezha))
 	cargo run --locked --release --package takt-trace-view --example root_cause -- \
 		$(NEZHA) $(or $(DAYS),2022-08-22 2023-01-29)

@@ -29,7 +29,7 @@ build-chaos: native $(CONSOLE)
 crash-test: chaos ## Kill and pause a server, fill its disk, and check for lost spans (CRASH_KILLS, CRASH_PAUSES, CRASH_SECONDS)
 	$(call chaos,server) --kills $(CRASH_KILLS) --stops $(CRASH_PAUSES) --seconds $(CRASH_SECONDS) $(SEED:%=--seed %)
 
-cluster-test: chaos $(KAFKA) ## Inject faults into the control plane, then kill the Kafka roles (CLUSTER_SECONDS, KILLS)
+cluster-test: chaos $(KAFKA) iproute2 nftables ## Inject faults into the control plane, then kill the Kafka roles (CLUSTER_SECONDS, KILLS)
 	$(call chaos,cluster) --dir $(CARGO_TARGET_DIR)/cluster-test --seconds $(CLUSTER_SECONDS) $(SEED:%=--seed %)
 	$(call chaos,kafka) --jars $(dir $(KAFKA)) --kills $(KILLS) $(SEED:%=--seed %)
 
@@ -43,7 +43,7 @@ sampling-test: chaos $(KAFKA) ## Check that samplers keep the same traces if the
 outage-test: chaos ## Run and restart a data plane without its control plane (OUTAGE_SECONDS)
 	$(call chaos,outage) --seconds $(OUTAGE_SECONDS)
 
-store-test: ## Send 50,000 spans a second while the object store is unavailable (OUTAGE_SECONDS)
+store-test: native ## Send 50,000 spans a second while the object store is unavailable (OUTAGE_SECONDS)
 	$(BUILD_QUICK) --bin takt --bin takt-chaos
 	$(QUICK)-chaos store --takt $(QUICK) --seconds $(OUTAGE_SECONDS)
 
@@ -62,19 +62,19 @@ short-soak: chaos ## Run the soak test for a minute, with fewer senders and the 
 
 ONE_SEED = --seed $(SEED) $(TRACE:%=--trace %) $(FLAW:%=--flaw %)
 MANY_SEEDS = --seeds $(SEEDS) $(FIRST:%=--first %) $(SIM_SECONDS:%=--within %)
-sim: ## Simulate faults in the control plane (SEEDS, FIRST; or SEED with TRACE=FILE, FLAW=NAME)
+sim: native ## Simulate faults in the control plane (SEEDS, FIRST; or SEED with TRACE=FILE, FLAW=NAME)
 	$(BUILD) --bin sim
 	$(DEBUG_DIR)/sim $(if $(SEED),$(ONE_SEED),$(MANY_SEEDS))
 
-sim-journal: ## Simulate faults in clusters with journals in a bucket and in Kafka (SEEDS, FIRST, FLAW=NAME)
+sim-journal: native ## Simulate faults in clusters with journals in a bucket and in Kafka (SEEDS, FIRST, FLAW=NAME)
 	$(BUILD) --bin sim-journal
 	$(DEBUG_DIR)/sim-journal --seeds $(SEEDS) $(FIRST:%=--first %) $(FLAW:%=--flaw %)
 
-accident-test: ## Simulate random sequences of operator accidents (SEEDS, FIRST)
+accident-test: native ## Simulate random sequences of operator accidents (SEEDS, FIRST)
 	$(BUILD) --bin takt-accidents
 	$(DEBUG_DIR)/takt-accidents --seeds $(or $(ACCIDENT_SEEDS),$(SEEDS)) $(FIRST:%=--first %)
 
-week-test: ## Simulate a week of compaction and retention with outages and killed workers (WEEK_ARGS)
+week-test: native ## Simulate a week of compaction and retention with outages and killed workers (WEEK_ARGS)
 	cargo run --locked --release --package takt-week -- $(WEEK_ARGS)
 
 guard-test: native tools ## Plant each flaw of guards.toml in a copy of the checkout, and check that a test fails (GUARDS=REGEX)

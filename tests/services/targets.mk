@@ -29,17 +29,20 @@ FAKETIME := /usr/bin/faketime
 
 # Installs Debian packages.
 INSTALL := tests/services/install
+# Each of these packages is also a target that installs it.
+DEBIAN_TEST_TOOLS := iproute2 memcached nftables prometheus prometheus-alertmanager
 
 .PHONY: tools native test-tools verify-tools ci-tools application-tools debian-packages deploy-tools \
-	memcached prometheus prometheus-alertmanager
+	$(DEBIAN_TEST_TOOLS)
 
 tools: ci-tools debian-packages $(VERSITYGW) $(SEAWEEDFS) $(COLLECTOR) $(ASSISTANT) application-tools ## Install everything that the tests need
 
 # The build compiles librdkafka against the system's OpenSSL. The second line is for `make test`,
 # which must not need root.
 native:
-	@{ command -v cmake && pkg-config --exists openssl; } >/dev/null || $(INSTALL) cmake g++ pkg-config libssl-dev
-	@{ env kill -l && curl -V && xz -V && python3 -c 'import ensurepip'; } >/dev/null 2>&1 || $(INSTALL) curl procps python3-venv xz-utils
+	@{ command -v cmake && command -v c++ && pkg-config --exists openssl; } >/dev/null 2>&1 || $(INSTALL) cmake g++ pkg-config libssl-dev
+	@{ env kill -l && curl -V && openssl version && xz -V && python3 -c 'import ensurepip'; } >/dev/null 2>&1 \
+		|| $(INSTALL) ca-certificates curl openssl procps python3-venv xz-utils
 
 test-tools: $(TEST_PYTHON) $(NODE)
 
@@ -54,13 +57,13 @@ application-tools: $(PYTHON) $(APPLICATIONS_PYTHON) $(APPLICATIONS_NODE) $(APPLI
 	java --list-modules | grep --quiet jdk.compiler || $(INSTALL) default-jdk-headless
 	$(INSTALL) postgresql
 
-debian-packages: deploy-tools memcached prometheus prometheus-alertmanager
-	$(INSTALL) iproute2 nftables
+debian-packages: deploy-tools $(DEBIAN_TEST_TOOLS)
+	$(INSTALL) curl podman runc systemd
 
 deploy-tools:
-	$(INSTALL) binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zip zstd
+	$(INSTALL) binutils buildah ca-certificates dpkg-dev git jq openssh-client zip zstd
 
-memcached prometheus prometheus-alertmanager:
+$(DEBIAN_TEST_TOOLS):
 	$(INSTALL) $@
 
 $(CHROMIUM) $(HAPROXY) $(SHELLCHECK) $(FAKETIME):
