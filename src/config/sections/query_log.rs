@@ -23,7 +23,7 @@ pub(super) fn read_section(
         flush_interval: fields.positive_value(
             "flush_interval",
             "1m",
-            "How often a process writes its new entries to the object store, with one request for all tenants. A crash loses the entries since the last write.",
+            "How often a process writes its new entries to the object store, with one request for all tenants. Until then, they are kept in `journal.dir`, so a crash loses only the last second.",
         ),
     })
 }

@@ -13,7 +13,7 @@ use serde_json::{Error, Serializer};
 use takt_wire::tempopb;
 
 pub(crate) static CONTRACT: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(takt_wire::tempopb::DESCRIPTORS).expect("the contract describes itself")
+    DescriptorPool::decode(tempopb::DESCRIPTORS).expect("the contract describes itself")
 });
 
 /// A protobuf message type with its fully qualified name. The name is used to look up the type's descriptor.
