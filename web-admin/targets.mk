@@ -1,6 +1,7 @@
 # Builds and tests the console.
 
 MODULES := web-admin/node_modules/.package-lock.json
+API_TYPES := web-admin/openapi/types.gen.ts
 CONSOLE_INDEX := web-admin/dist/console/index.html.gz
 # The console is part of the binary. Without npm the build leaves it out, and `/console/` says so.
 CONSOLE := $(if $(shell command -v npm),$(CONSOLE_INDEX))
@@ -14,7 +15,7 @@ BROWSER_TESTS := $(call playwright,$(DEBUG_DIR)/takt) --project console --projec
 
 console: $(CONSOLE_INDEX) ## Build only the console, for a binary that you build with cargo
 
-verify-console: $(MODULES) ## Check the console's formatting, lints and types
+verify-console: $(MODULES) $(API_TYPES) ## Check the console's formatting, lints and types
 	cd web-admin && npx tsc --noEmit && npx biome check
 
 test-console-units: $(MODULES) ## Run the console's unit tests
@@ -33,6 +34,10 @@ budgets: native $(CHROMIUM) $(CONSOLE) ## Measure the size and speed of the cons
 $(MODULES): web-admin/package.json web-admin/package-lock.json
 	npm ci --prefix web-admin --no-audit --no-fund --loglevel=error
 	touch $@
+
+# Only the type check reads this file. The build and the tests ignore imports of types.
+$(API_TYPES): $(MODULES) api/openapi.json web-admin/openapi/generate.ts
+	node web-admin/openapi/generate.ts
 
 $(CONSOLE_INDEX): $(MODULES) web-admin/vite.config.ts web-admin/index.html $(shell find web-admin/src -type f) $(SDK_MESSAGES)
 	cd web-admin && npm run --silent build -- --logLevel warn

@@ -26,15 +26,15 @@ beforeEach(() => {
 afterEach(() => vi.unstubAllGlobals());
 
 test("a second token reads traces while the admin stays signed in", async () => {
-  await expect(queryApi("search")).rejects.toThrow("cannot read traces");
+  await expect(queryApi("search", {})).rejects.toThrow("cannot read traces");
   expect(session.lacksTraces()).toBe(true);
   session.addTraceToken("reader");
-  await expect(queryApi("search")).resolves.toEqual({ remarks: [] });
+  await expect(queryApi("search", {})).resolves.toEqual({ remarks: [] });
   expect([session.token(), session.lacksTraces()]).toEqual(["admin", false]);
 });
 
 test("a late rejection of the admin token does not discard the second token", async () => {
-  const rejected = queryApi("search");
+  const rejected = queryApi("search", {});
   session.addTraceToken("reader");
   await expect(rejected).rejects.toThrow();
   expect([session.traceToken(), session.lacksTraces()]).toEqual(["reader", false]);
@@ -42,7 +42,7 @@ test("a late rejection of the admin token does not discard the second token", as
 
 test("a revoked second token is discarded, and signing out discards both", async () => {
   session.addTraceToken("revoked");
-  await expect(queryApi("search")).rejects.toThrow();
+  await expect(queryApi("search", {})).rejects.toThrow();
   expect([session.traceToken(), session.lacksTraces()]).toEqual(["admin", true]);
   session.addTraceToken("reader");
   session.signOut();
@@ -63,4 +63,35 @@ test("a sign-in ends after 12 hours, and a second token does not extend it", () 
 test("a missing or forbidden tenant does not count against the token", async () => {
   const tokens = ["reader", "all-tenants", "other-tenant", "operator", "admin"];
   expect(await Promise.all(tokens.map(canReadTraces))).toEqual([true, true, true, false, false]);
+});
+
+test("parameters go into the path, the query string or a form", async () => {
+  const requests: string[] = [];
+  vi.stubGlobal("fetch", async (url: string, { method = "GET", body = "" }: RequestInit) => {
+    requests.push(`${method} ${url} ${body}`.trim());
+    return new Response("{}");
+  });
+  await queryApi("v2/search/tag/{tag}/values", { tag: "span.a/$&", limit: 5, q: undefined });
+  await queryApi("sampling/decisions", { ids: "1,2" }, undefined, { asForm: true });
+  expect(requests).toEqual([
+    "GET /api/v2/search/tag/span.a%2F%24%26/values?limit=5",
+    "POST /api/sampling/decisions ids=1%2C2",
+  ]);
+});
+
+test("the type check rejects what the OpenAPI document does not have", async () => {
+  session.addTraceToken("reader");
+  const misspelt = { q: "{ }", limt: 1 };
+  // @ts-expect-error: unknown path
+  await queryApi("searches", {});
+  // @ts-expect-error: unknown parameter
+  await queryApi("search", misspelt);
+  // @ts-expect-error: parameter of a wrong type
+  await queryApi("search", { limit: "many" });
+  // @ts-expect-error: missing parameter
+  await queryApi("incidents/{incidentId}", {});
+  // @ts-expect-error: undefined parameter
+  await queryApi("incidents/{incidentId}", { incidentId: undefined });
+  // @ts-expect-error: unknown field
+  expect((await queryApi("search", {})).hits).toBeUndefined();
 });

@@ -1,6 +1,6 @@
 import { escapeBidi } from "../format/text";
-import type { OtlpValue } from "../trace/span";
 import { session } from "./session";
+import type { ApiPath, KnownParams, ParamsOf, ResponseOf, Schemas } from "./types";
 
 /** An error response of the query API. `message` is the server's text. */
 export class QueryApiError extends Error {
@@ -37,8 +37,15 @@ export type ResponseMetadata = {
   nextPage?: string;
 };
 
-/** Request options. A `body` makes a POST: bytes as protobuf, `URLSearchParams` as a form, and the rest as JSON. */
-type RequestOptions = { accept?: string; body?: unknown; method?: "DELETE"; signal?: AbortSignal };
+export type RequestOptions = {
+  accept?: string;
+  /** Makes the request a POST. Bytes are sent as protobuf, and other values as JSON. */
+  body?: unknown;
+  /** Posts the parameters as a form, for values that may be too long for a URL. */
+  asForm?: boolean;
+  method?: "DELETE";
+  signal?: AbortSignal;
+};
 
 /** Returns the headers with the user's token for the query API, and with the tenant. */
 export function authHeaders(tenant: string | undefined): Record<string, string> {
@@ -46,28 +53,35 @@ export function authHeaders(tenant: string | undefined): Record<string, string> 
   return { ...(token && { authorization: `Bearer ${token}` }), ...(tenant && { "x-scope-orgid": tenant }) };
 }
 
-/** Calls the query API. `tenant` is required if the server is multi-tenant and the token covers several tenants. */
-export async function queryApi<T>(
-  path: string,
-  params: Record<string, string | number | undefined> = {},
+/**
+ * Calls the query API. A parameter that `path` names in braces becomes part of the path. `tenant` is required if the
+ * server is multi-tenant and the token covers several tenants.
+ */
+export async function queryApi<Path extends ApiPath, Params extends ParamsOf<Path>>(
+  path: Path,
+  params: KnownParams<Path, Params>,
   tenant?: string,
-  { accept = "application/json", body, method, signal }: RequestOptions = {},
-): Promise<T & ResponseMetadata> {
-  const query = new URLSearchParams(
-    Object.entries(params).flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]])),
-  );
+  { accept = "application/json", body, asForm, method, signal }: RequestOptions = {},
+): Promise<ResponseOf<`/api/${Path}`> & ResponseMetadata> {
+  const query = new URLSearchParams();
+  let url = `/api/${path}`;
+  for (const [name, value] of Object.entries(params)) {
+    if (value === undefined) continue;
+    if (path.includes(`{${name}}`)) url = url.replace(`{${name}}`, encodeURIComponent(String(value)));
+    else query.set(name, String(value));
+  }
   const token = session.traceToken();
   const headers: Record<string, string> = { accept, ...authHeaders(tenant) };
   const isMessage = body instanceof Uint8Array;
   if (isMessage) headers["content-type"] = "application/x-protobuf";
-  const isEncoded = isMessage || body instanceof URLSearchParams;
-  const response = await fetch(`/api/${path}?${query}`, {
+  const response = await fetch(asForm ? url : `${url}?${query}`, {
     headers,
     // Prevents the browser's own password prompt when the server rejects the request.
     credentials: "omit",
     ...(signal && { signal }),
     ...(method && { method }),
-    ...(body !== undefined && { method: "POST", body: isEncoded ? (body as BodyInit) : JSON.stringify(body) }),
+    ...(asForm && { method: "POST", body: query }),
+    ...(body !== undefined && { method: "POST", body: isMessage ? (body as BodyInit) : JSON.stringify(body) }),
   }).catch((error: unknown) => {
     throw error instanceof TypeError ? new UnreachableError() : error;
   });
@@ -85,7 +99,7 @@ export async function queryApi<T>(
   }
   const remarks = ["x-takt-partial", "x-takt-warning"].flatMap((name) => response.headers.get(name) ?? []);
   const nextPage = response.headers.get("x-takt-next-page");
-  return { ...(JSON.parse(text) as T), remarks, ...(nextPage && { nextPage }) };
+  return { ...JSON.parse(text), remarks, ...(nextPage && { nextPage }) };
 }
 
 /** Checks a token against the query API without changing the session. Resolves to false only if the server rejects the token itself. */
@@ -101,46 +115,14 @@ export async function canReadTraces(token: string | null): Promise<boolean> {
   }
 }
 
-/** An attribute value in OTLP's JSON form. One of the fields is set. */
-export type AttributeValue = OtlpValue;
-export type Attribute = { key: string; value: AttributeValue };
+export type AttributeValue = Schemas["tempopb.common.v1.AnyValue"];
+export type Attribute = Schemas["tempopb.common.v1.KeyValue"];
 
-export type MatchedSpan = {
-  spanID: string;
-  name?: string;
-  durationNanos?: string;
-  attributes?: Attribute[];
-};
-/** A group of matching spans. Its attributes hold the results of `by()` and of aggregates. */
-export type SpanSet = { matched: number; spans?: MatchedSpan[]; attributes?: Attribute[] };
+export type MatchedSpan = Schemas["tempopb.Span"];
+export type SpanSet = Schemas["tempopb.SpanSet"];
 
-export type SearchResponse = {
-  traces?: {
-    traceID: string;
-    rootServiceName?: string;
-    rootTraceName?: string;
-    startTimeUnixNano?: string;
-    durationMs?: number;
-    spanSet?: SpanSet;
-    spanSets?: SpanSet[];
-    serviceStats?: Record<string, { spanCount: number; errorCount?: number }>;
-  }[];
-  metrics?: { inspectedBytes?: string };
-};
+export type SearchResponse = Schemas["tempopb.SearchResponse"];
 
-type MetricsResult<S> = {
-  status?: "PARTIAL";
-  /** Why the result is partial, or the margin of error if traces are sampled. */
-  message?: string;
-  series?: S[];
-};
-export type TimeSeries = {
-  labels?: Attribute[];
-  /** A timestamp is the end of its step. A missing value is zero. */
-  samples?: { timestampMs: string; value?: number }[];
-  exemplars?: { labels?: Attribute[]; timestampMs: string; value?: number }[];
-};
-/** The response of `metrics/query_range`. */
-export type RangeQueryResponse = MetricsResult<TimeSeries>;
-/** The response of `metrics/query`. */
-export type InstantQueryResponse = MetricsResult<{ labels?: Attribute[]; value?: number }>;
+/** A timestamp is the end of its step. A missing value is zero. */
+export type TimeSeries = Schemas["tempopb.TimeSeries"];
+export type InstantQueryResponse = Schemas["tempopb.QueryInstantResponse"];

@@ -1,20 +1,26 @@
 import { useQuery } from "@tanstack/react-query";
 import { useMemo } from "react";
-import { type IndexedAnalysis, indexAnalysisByRow, type TraceAnalysis } from "../trace/analysis";
+import { type IndexedAnalysis, indexAnalysisByRow } from "../trace/analysis";
 import { type Trace, type TraceOutline, traceFromOutline } from "../trace/columns";
 import { CLIENT_ERROR_FILTER, failureOrigin, hasFailedCall } from "../trace/failure";
 import { containsFilter, equalsCondition, linksToFilter } from "../trace/filters";
 import { LLM_SPAN_FILTER } from "../trace/llm/calls";
 import { findNamesakes, splitNamesakes } from "../trace/namesakes";
-import { type Attribute, flattenSpans, type OtlpTrace } from "../trace/span";
+import { flattenSpans, type OtlpTrace } from "../trace/span";
 import { saveAs } from "../ui/save";
-import { authHeaders, QueryApiError, queryApi } from "./queryApi";
-import { session } from "./session";
+import { authHeaders, QueryApiError, queryApi, type RequestOptions, type ResponseMetadata } from "./queryApi";
+import type { ParamsOf, ResponseOf } from "./types";
 
 type TenantId = string | undefined;
 
 const OUTLINE = "application/vnd.takt.outline+json";
-const tracePath = (id: string) => `v2/traces/${encodeURIComponent(id)}`;
+
+/** Loads a trace, or its spans that match `q`. The OpenAPI document has no schema for an outline or for OTLP. */
+const fetchTrace = <Body extends TraceOutline | { trace: OtlpTrace }>(
+  params: ParamsOf<"v2/traces/{traceId}">,
+  tenant: TenantId,
+  options: RequestOptions,
+) => queryApi("v2/traces/{traceId}", params, tenant, options) as Promise<Body & ResponseMetadata>;
 
 /** Returns the query key of a result that is valid until the trace gets more spans. */
 const traceQueryKey = (name: string, trace: Trace, tenant: TenantId) => [name, trace.id, trace.length, tenant];
@@ -25,7 +31,7 @@ export const useTrace = (id: string, tenant: TenantId) =>
   useQuery({
     queryKey: ["trace", id, tenant],
     queryFn: async () => {
-      const outline = await queryApi<TraceOutline>(tracePath(id), {}, tenant, { accept: OUTLINE });
+      const outline = await fetchTrace<TraceOutline>({ traceId: id }, tenant, { accept: OUTLINE });
       return { trace: traceFromOutline(id, outline), remarks: outline.remarks };
     },
     structuralSharing: false,
@@ -38,7 +44,7 @@ export const useTraceAnalysis = (trace: Trace, tenant: TenantId, enabled: boolea
     queryFn: async ({ signal }) =>
       indexAnalysisByRow(
         trace,
-        await queryApi<TraceAnalysis>(`${tracePath(trace.id)}/analysis`, {}, tenant, { signal }),
+        await queryApi("v2/traces/{traceId}/analysis", { traceId: trace.id }, tenant, { signal }),
       ),
     enabled,
     ...CACHE_UNTIL_TRACE_GROWS,
@@ -49,12 +55,12 @@ export const useSpans = (trace: Trace, q: string, tenant: TenantId) =>
   useQuery({
     queryKey: [...traceQueryKey("spans", trace, tenant), q],
     queryFn: async ({ signal }) =>
-      flattenSpans((await queryApi<{ trace: OtlpTrace }>(tracePath(trace.id), { q }, tenant, { signal })).trace),
+      flattenSpans((await fetchTrace<{ trace: OtlpTrace }>({ traceId: trace.id, q }, tenant, { signal })).trace),
     ...CACHE_UNTIL_TRACE_GROWS,
   });
 
 async function fetchSpanIds(trace: Trace, q: string, tenant: TenantId, signal: AbortSignal) {
-  const { ids } = await queryApi<TraceOutline>(tracePath(trace.id), { q }, tenant, { accept: OUTLINE, signal });
+  const { ids } = await fetchTrace<TraceOutline>({ traceId: trace.id, q }, tenant, { accept: OUTLINE, signal });
   return new Set(ids.match(/.{16}/g));
 }
 
@@ -99,10 +105,6 @@ export function useFailureOrigin(trace: Trace, tenant: TenantId): number {
   return useMemo(() => failureOrigin(trace, clientErrors), [trace, clientErrors]);
 }
 
-type IncomingLinksResponse = {
-  traces?: { traceID: string; spanSet?: { spans?: { spanID: string; name?: string; attributes?: Attribute[] }[] } }[];
-};
-
 /** Returns the time range in which to search for links to a trace: from an hour before its start to a day after it. */
 export function linkSearchRange(trace: Trace) {
   const start = Number(trace.startUnixNanos / 1_000_000_000n);
@@ -116,7 +118,7 @@ export const useIncomingLinks = (trace: Trace, span: string | undefined, tenant:
     queryFn: ({ signal }) => {
       const { from: start, to: end } = linkSearchRange(trace);
       const q = `${linksToFilter(trace.id, span)} | select(name, resource.service.name)`;
-      return queryApi<IncomingLinksResponse>("search", { q, start, end, spss: 0 }, tenant, { signal });
+      return queryApi("search", { q, start, end, spss: 0 }, tenant, { signal });
     },
     // The panel mounts again for each selected span, and this search covers a day.
     refetchOnMount: false,
@@ -131,16 +133,15 @@ export const useLogsUrlTemplate = (tenant: TenantId) =>
     queryFn: async () => {
       const response = await fetch("/console/settings.json", { headers: authHeaders(tenant), credentials: "omit" });
       if (!response.ok) throw new QueryApiError(response.status, await response.text());
-      return (await response.json()) as { logsUrl: string | null };
+      return (await response.json()) as ResponseOf<"/console/settings.json">;
     },
     staleTime: Number.POSITIVE_INFINITY,
   }).data?.logsUrl;
 
 /** Saves the server's response byte for byte. `queryApi` would replace the characters that are unsafe to display. */
 export async function downloadTrace(id: string, tenant: TenantId) {
-  const token = session.traceToken();
-  const headers = { ...(token && { authorization: `Bearer ${token}` }), ...(tenant && { "x-scope-orgid": tenant }) };
-  const response = await fetch(`/api/${tracePath(id)}`, { headers, credentials: "omit" });
+  const headers = authHeaders(tenant);
+  const response = await fetch(`/api/v2/traces/${encodeURIComponent(id)}`, { headers, credentials: "omit" });
   if (!response.ok) throw new QueryApiError(response.status, await response.text());
   saveAs(`trace-${id}.json`, "application/json", await response.blob());
 }

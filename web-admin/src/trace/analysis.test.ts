@@ -29,6 +29,7 @@ test("the critical path shows its spans with their ancestors, and ignores spans 
     spans: [4, 99].map((row) => ({ spanId: id(row), selfNanos: 3, criticalNanos: 3 })),
     operations: [],
     serialCalls: [],
+    durationNanos: 0,
   });
   expect([...analysis.self]).toEqual([0, 0, 0, 0, 3, 0, 0]);
   expect([...visibleRows(trace, findRepeatGroups(trace, false), new Set(), analysis.onPath)]).toEqual([0, 2, 4]);
@@ -41,6 +42,7 @@ test("spans move by the analysis's clock corrections, and times count from the e
     spans: [-2e6, 1e6].map((shiftNanos, at) => ({ spanId: id(at + 1), selfNanos: 0, criticalNanos: 0, shiftNanos })),
     operations: [],
     serialCalls: [],
+    durationNanos: 0,
   });
   expect([...corrected.start.subarray(0, 3), corrected.duration]).toEqual([2e6, 0, 3e6, 8e6]);
 });

@@ -1,29 +1,11 @@
+import type { Schemas } from "../api/types";
 import { shiftSpans, spanId, type Trace } from "./columns";
 
-export type OperationTimings = {
-  service: string;
-  namespace?: string;
-  name: string;
-  count: number;
-  errors: number;
-  totalNanos: number;
-  selfNanos: number;
-  criticalNanos: number;
-  maxNanos: number;
-};
-type CriticalPathSegment = { spanId: string; startNanos: number; durationNanos: number };
-export type SerialCalls = { service: string; name: string; count: number; totalNanos: number; spanIds: string[] };
+export type OperationTimings = Schemas["OperationStats"];
+type CriticalPathSegment = Schemas["CriticalPathInterval"];
+export type SerialCalls = Schemas["SerialCalls"];
 
-/** The response of `/api/v2/traces/{id}/analysis`. */
-export type TraceAnalysis = {
-  criticalPath: CriticalPathSegment[];
-  spans: { spanId: string; selfNanos: number; criticalNanos: number; shiftNanos?: number }[];
-  operations: OperationTimings[];
-  serialCalls: SerialCalls[];
-  tokens?: { input: number; output: number };
-  /** Reasons why the times or the critical path can be misleading. */
-  warnings?: string[];
-};
+export type TraceAnalysis = Schemas["TraceAnalysisResponse"];
 
 /** An analysis whose figures for spans are indexed by the rows of the trace. Times are nanoseconds. */
 export type IndexedAnalysis = Pick<TraceAnalysis, "operations" | "serialCalls" | "tokens" | "warnings"> & {

@@ -1,3 +1,5 @@
+import type { Schemas } from "../api/types";
+
 /** A span in the JSON form of OTLP, which omits empty and zero fields. */
 export type Span = {
   spanId: string;
@@ -12,16 +14,8 @@ export type Span = {
   status?: { code?: string | number; message?: string };
 };
 export type SpanEvent = { name?: string; timeUnixNano?: string; attributes?: Attribute[] };
-export type OtlpValue = {
-  stringValue?: string;
-  intValue?: string;
-  doubleValue?: number;
-  boolValue?: boolean;
-  bytesValue?: string;
-  arrayValue?: { values?: OtlpValue[] };
-  kvlistValue?: { values?: Attribute[] };
-};
-export type Attribute = { key?: string; value?: OtlpValue };
+export type OtlpValue = Schemas["tempopb.common.v1.AnyValue"];
+export type Attribute = Schemas["tempopb.common.v1.KeyValue"];
 export type OtlpTrace = {
   resourceSpans?: {
     resource?: { attributes?: Attribute[] };

@@ -1,13 +1,10 @@
+import type { Schemas } from "../../api/types";
 import { parseQuery } from "../../traceql/query";
 import { type Incident, involves, nearestIncident } from "../incidents/report";
 import { ALL_ENVIRONMENTS, RANGE_PRESETS, type TracesSearch } from "../traces/range";
 
 type Texts = Record<string, string>;
-type RuleAlert = { state: string; activeAt: string; labels: Texts; annotations?: Texts };
-/** The `data` of `/prometheus/api/v1/rules`. */
-export type RuleGroups = {
-  groups: { name: string; rules: { name: string; query?: string; lastError?: string; alerts?: RuleAlert[] }[] }[];
-};
+type RuleGroups = Schemas["RuleGroups"];
 
 /** `activeAt` is in Unix seconds. `query` is absent if the rule has no metrics query that can be charted. */
 export type FiringAlert = {
@@ -46,19 +43,21 @@ const describeLabels = (labels: Texts) =>
 export const firingAlerts = ({ groups }: RuleGroups): FiringAlert[] =>
   groups
     .flatMap(({ name: group, rules }) =>
-      rules.flatMap(({ name: rule, query, alerts = [] }) =>
-        alerts
-          .filter(({ state }) => state === "firing")
-          .map(({ activeAt, labels, annotations }) => ({
-            group,
-            rule,
-            query: query && parseQuery(query).metric ? query : undefined,
-            activeAt: Math.floor(Date.parse(activeAt) / 1000),
-            labels,
-            summary: annotations?.summary || describeLabels(labels),
-            incidentId: annotations?.incident_id || undefined,
-          })),
-      ),
+      rules
+        .filter((rule) => rule.type === "alerting")
+        .flatMap(({ name: rule, query, alerts }) =>
+          alerts
+            .filter(({ state }) => state === "firing")
+            .map(({ activeAt, labels, annotations }) => ({
+              group,
+              rule,
+              query: query && parseQuery(query).metric ? query : undefined,
+              activeAt: Math.floor(Date.parse(activeAt) / 1000),
+              labels,
+              summary: annotations.summary || describeLabels(labels),
+              incidentId: annotations.incident_id || undefined,
+            })),
+        ),
     )
     .sort((a, b) => b.activeAt - a.activeAt);
 

@@ -1,8 +1,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { authHeaders, QueryApiError, UnreachableError } from "../../api/queryApi";
+import type { ResponseOf } from "../../api/types";
 import { escapeBidi } from "../../format/text";
 import { recordScope } from "../incidents/records";
-import type { IncidentReport } from "../incidents/report";
 import { useIncidentRecord } from "../incidents/useRecord";
 import { useReport } from "../traces/useReport";
 import {
@@ -31,7 +31,7 @@ async function fetchAlerts(tenant: string | undefined, signal: AbortSignal): Pro
   });
   const text = escapeBidi(await response.text()).trim();
   if (response.ok) {
-    const { data } = JSON.parse(text);
+    const { data }: ResponseOf<"/prometheus/api/v1/rules"> = JSON.parse(text);
     return { alerts: firingAlerts(data), failing: failingRules(data) };
   }
   // The ruler responds with JSON, and the gateway with plain text.
@@ -55,7 +55,7 @@ export function useAlertIncident(alert: FiringAlert, tenant: string | undefined)
   const record = useIncidentRecord(alert.incidentId, tenant);
   const hasRecord = alert.incidentId !== undefined && !record.isMissing;
   const search = incidentScope(alert, tenant);
-  const overlap = useReport<IncidentReport>("incidents", search, { enabled: !hasRecord });
+  const overlap = useReport("incidents", search, { enabled: !hasRecord });
   if (hasRecord) {
     const { report, error } = record;
     return { incident: report?.incidents[0], search: report ? recordScope(report, tenant) : search, report, error };

@@ -2,6 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { queryApi } from "../../api/queryApi";
 import { useServesTenantTraces } from "../../api/traceTenant";
+import type { Schemas } from "../../api/types";
 import type { AttributeRule } from "../../format/attributeRule";
 import { formatCount, pluralize } from "../../format/quantity";
 import { Button } from "../../ui/controls";
@@ -9,12 +10,7 @@ import { QueryError } from "../../ui/QueryError";
 import { NoResults } from "../traces/NoResults";
 import css from "./AttributeRules.module.css";
 
-/** The response of `/api/attribute-rules/preview`. `after` is null if the attribute is dropped. */
-type Preview = {
-  traces: number;
-  values: number;
-  keys: Record<string, { values: number; before: string; after: string | null }>;
-};
+type Preview = Schemas["RulePreview"];
 
 const MAX_SHOWN_KEYS = 10;
 
@@ -28,13 +24,14 @@ type Props = {
 
 /** A button that shows what rules would change in the newest traces that the user may read. */
 export function RulePreview({ tenant, rules, query = "" }: Props) {
-  const form = new URLSearchParams({ rules: JSON.stringify(rules ?? []), q: query });
+  const params = { rules: JSON.stringify(rules ?? []), q: query };
+  const form = JSON.stringify(params);
   // A preview reads traces, so it runs only on request, and disappears when the rules change.
   const [requested, setRequested] = useState<string>();
-  const isRequested = requested === String(form);
+  const isRequested = requested === form;
   const { data, error, isFetching, refetch } = useQuery({
-    queryKey: ["rule preview", tenant, String(form)],
-    queryFn: ({ signal }) => queryApi<Preview>("attribute-rules/preview", {}, tenant, { body: form, signal }),
+    queryKey: ["rule preview", tenant, form],
+    queryFn: ({ signal }) => queryApi("attribute-rules/preview", params, tenant, { asForm: true, signal }),
     enabled: isRequested,
     gcTime: 0,
     refetchOnWindowFocus: false,
@@ -44,7 +41,7 @@ export function RulePreview({ tenant, rules, query = "" }: Props) {
   return (
     <section className={css.preview} aria-label="Preview">
       <div>
-        <Button disabled={!rules || isFetching} onClick={() => (isRequested ? refetch() : setRequested(String(form)))}>
+        <Button disabled={!rules || isFetching} onClick={() => (isRequested ? refetch() : setRequested(form))}>
           Preview matches
         </Button>
         <span role="status">{isFetching ? "Reading traces…" : data && summarize(data)}</span>

@@ -45,8 +45,8 @@ export async function selectSlowestRequests(search: DifferencesSearch): Promise<
   for (const requests of [addConditions(spans, IS_ROOT), addConditions(spans, "kind = server"), spans]) {
     const q = printQuery({ ...requests, metric: "quantile_over_time(duration, 0.95)" });
     const params = { q: inEnvironment(q, search), ...rangeBounds(rangeFromSearch(search)) };
-    const { series } = await queryApi<{ series?: { value?: number }[] }>("metrics/query", params, search.tenant);
-    const seconds = series?.[0]?.value;
+    const { series } = await queryApi("metrics/query", params, search.tenant);
+    const seconds = Number(series?.[0]?.value);
     if (!seconds) continue;
     return { q: printQuery(requests), selection: `{ duration > ${durationLiteral(seconds * BELOW_ESTIMATE)} }` };
   }

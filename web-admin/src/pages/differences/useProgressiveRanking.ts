@@ -1,34 +1,17 @@
 import { useInfiniteQuery, useQueryClient } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
 import { queryApi } from "../../api/queryApi";
+import type { Schemas } from "../../api/types";
 import { printQuery } from "../../traceql/query";
 import { inEnvironment } from "../traces/environment";
 import { rangeBounds, rangeFromSearch } from "../traces/range";
 import type { DifferencesSearch } from "./search";
 import { baseSpanQuery } from "./selections";
 
-/** A fraction of spans, with its 95 % confidence interval. */
-export type FractionEstimate = { fraction: number; low: number; high: number };
-export type AttributeCondition = {
-  attribute: string;
-  match: "value" | "present" | "absent";
-  value?: string;
-  condition: string;
-  /** For an attribute of the root span, the search that replaces `condition`. */
-  query?: string | undefined;
-};
-export type AttributeDifference = AttributeCondition & {
-  selection: FractionEstimate;
-  baseline: FractionEstimate;
-  equivalent?: AttributeCondition[];
-};
-/** The response of `/api/differences`. It has no `sample` if the server has read all spans. */
-export type DifferencesResponse = {
-  differences: AttributeDifference[];
-  selectionSpans: number;
-  baselineSpans: number;
-  sample?: { spans: number; totalSpans: number };
-};
+export type FractionEstimate = Schemas["FractionWithInterval"];
+export type AttributeCondition = Schemas["SpanProperty"];
+export type AttributeDifference = Schemas["AttributeDifference"];
+export type DifferencesResponse = Schemas["AttributeDifferences"];
 
 const FIRST_SAMPLE = 1_000_000;
 const GROWTH = 4;
@@ -54,7 +37,7 @@ export function useProgressiveRanking(search: DifferencesSearch) {
   const { data, failureReason, isError, isFetching, fetchNextPage } = useInfiniteQuery({
     queryKey,
     queryFn: ({ pageParam, signal }) =>
-      queryApi<DifferencesResponse>("differences", { ...params, sampleSpans: pageParam }, tenant, { signal }),
+      queryApi("differences", { ...params, sampleSpans: pageParam }, tenant, { signal }),
     initialPageParam: FIRST_SAMPLE,
     getNextPageParam: nextSampleSize,
     maxPages: 1,

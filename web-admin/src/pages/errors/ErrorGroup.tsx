@@ -33,7 +33,7 @@ export function ErrorGroupPage() {
   const { namespace = "", type = "", message = "", frames, ...search } = route.useSearch();
   const { environments, isPending } = useEnvironments(search);
   const params = { service, namespace };
-  const { data, failureReason } = useReport<ErrorReport>("errors", search, { params, enabled: !isPending });
+  const { data, failureReason } = useReport("errors", search, { params, enabled: !isPending });
   const group = findLinkedGroup(data?.groups ?? [], { service, namespace, type, message }, frames);
   const title = (
     <>

@@ -16,7 +16,7 @@ import { searchedByReport } from "../traces/searchedData";
 import { useEnvironments } from "../traces/useEnvironments";
 import { useReport } from "../traces/useReport";
 import { ErrorLink } from "./ErrorLink";
-import { type ErrorGroupStats, type ErrorReport, errorGroupId } from "./report";
+import { type ErrorGroupStats, errorGroupId } from "./report";
 
 const MAX_VERSIONS = 3;
 
@@ -31,7 +31,7 @@ export function ErrorsPage() {
   const search = route.useSearch();
   const zone = useTimeZone();
   const { environments, isPending } = useEnvironments(search);
-  const { data, failureReason } = useReport<ErrorReport>("errors", search, { enabled: !isPending });
+  const { data, failureReason } = useReport("errors", search, { enabled: !isPending });
   const columns: Column<ErrorGroupStats>[] = [
     { name: "Error", width: "auto", cell: (group) => <ErrorLink group={group} search={search} /> },
     { name: "(Status)", width: "64px", cell: ({ isNew }) => isNew && <StatusBadge tone="bad">New</StatusBadge> },

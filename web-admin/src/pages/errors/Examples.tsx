@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { queryApi } from "../../api/queryApi";
 import { useSpans, useTrace } from "../../api/trace";
 import { pluralize } from "../../format/quantity";
 import { capitalize } from "../../format/text";
@@ -29,7 +29,7 @@ export function ErrorExamples({ failures }: { failures: TracesSearch }) {
   const { data, failureReason } = useQuery({
     queryKey: ["search", "error examples", q, range, tenant],
     queryFn: ({ signal }) =>
-      queryApi<SearchResponse>("search", { q, ...rangeBounds(range), limit: MAX_TRACES, spss: 1 }, tenant, { signal }),
+      queryApi("search", { q, ...rangeBounds(range), limit: MAX_TRACES, spss: 1 }, tenant, { signal }),
   });
   const traces = data?.traces ?? [];
   const counts = new Map<string, number>();

@@ -1,7 +1,7 @@
+import type { Schemas } from "../../api/types";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
-import type { ReportStatus } from "../traces/useReport";
 
-export type NamedCount = { name: string; count: number };
+export type NamedCount = Schemas["NamedCount"];
 /** `type` or `message` can be empty. `message` has `?` in place of the words that vary. */
 export type ErrorGroupKey = {
   service: string;
@@ -11,29 +11,9 @@ export type ErrorGroupKey = {
   /** The functions of the application that threw the error, the innermost first. */
   frames?: string[] | undefined;
 };
-/** Failures of one kind that began in one service. Times are Unix seconds. */
-export type ErrorGroupStats = ErrorGroupKey & {
-  /** The types of the exceptions in which this cause was reported. */
-  wrappers?: string[];
-  count: number;
-  isNew: boolean;
-  firstSeen: number;
-  lastSeen: number;
-  /** The count in each step from the start of the report. */
-  trend: number[];
-  versions: NamedCount[];
-  /** The names of the spans in which the failures began, with `{id}` in place of IDs. */
-  operations: NamedCount[];
-};
+export type ErrorGroupStats = Schemas["ErrorGroup"];
 
-/** The response of `/api/errors`. */
-export type ErrorReport = ReportStatus & {
-  start: number;
-  end: number;
-  stepSeconds: number;
-  omittedGroups?: number;
-  groups: ErrorGroupStats[];
-};
+export type ErrorReport = Schemas["ErrorReport"];
 
 export const errorGroupId = ({ service, namespace = "", type, message, frames = [] }: ErrorGroupKey) =>
   JSON.stringify([service, namespace, type, message, frames]);

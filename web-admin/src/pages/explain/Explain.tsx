@@ -57,7 +57,7 @@ export function ExplainDecisionPage() {
         <SectionList>
           <DecisionSummary decision={decision} id={id} tenant={tenant} />
           {decision.trace && <TraceSummary trace={decision.trace} />}
-          {decision.policies && decision.policies.length > 0 && (
+          {decision.policies.length > 0 && (
             <Section title="How the current policies treat similar traces">
               <PolicyEffectTable of={decision.policies} by={decision.policy?.id} tenant={tenant} />
             </Section>

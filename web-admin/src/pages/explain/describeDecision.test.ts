@@ -32,14 +32,14 @@ test("a trace that was kept by chance stands for others", () => {
 });
 
 test("what has no effect is not said to have one", () => {
-  expect(describePolicyEffect({ effect: "keep", share: 0.125 })).toBe("Keeps 12.5 % of them");
-  expect(describePolicyEffect({ effect: "drop", share: 1 })).toBe("Drops all of them");
+  expect(describePolicyEffect({ effect: "keep", share: 0.125, isShadow: false })).toBe("Keeps 12.5 % of them");
+  expect(describePolicyEffect({ effect: "drop", share: 1, isShadow: false })).toBe("Drops all of them");
   expect(describePolicyEffect({ effect: "keep", share: 1, isShadow: true })).toBe("Would keep all of them");
-  expect(describePolicyEffect({ effect: "pass", share: 1 })).toBe("Does not apply");
+  expect(describePolicyEffect({ effect: "pass", share: 1, isShadow: false })).toBe("Does not apply");
 });
 
 test("a policy that adapts promises no share", () => {
-  expect(describePolicyEffect({ effect: "adapt" })).toBe("Keeps some of them, depending on traffic");
+  expect(describePolicyEffect({ effect: "adapt", isShadow: false })).toBe("Keeps some of them, depending on traffic");
   expect(describePolicyEffect({ effect: "adapt", isShadow: true })).toBe(
     "Would keep some of them, depending on traffic",
   );

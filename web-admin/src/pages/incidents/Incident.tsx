@@ -28,7 +28,7 @@ function IncidentsInRange() {
   const search = readTracesSearch(rest);
   const zone = useTimeZone();
   const { environments, isPending } = useEnvironments(search);
-  const { data, failureReason } = useReport<IncidentReport>("incidents", search, { enabled: !isPending });
+  const { data, failureReason } = useReport("incidents", search, { enabled: !isPending });
 
   const past = data && searchForPastIncident(data, { ...search, began, service, minor });
   if (past) return <Navigate to="/incidents" search={past} replace />;

@@ -13,7 +13,7 @@ import { describeHarm } from "./harm";
 import css from "./Incidents.module.css";
 import { incidentLink } from "./links";
 import { describeAcceptance, isWithdrawn } from "./records";
-import { affects, type Incident, type IncidentReport, isMissingSpans, withoutOngoingSilence } from "./report";
+import { affects, type Incident, isMissingSpans, withoutOngoingSilence } from "./report";
 
 const MAX_TOP_INCIDENTS = 3;
 
@@ -77,7 +77,7 @@ type TopOptions = {
  * request, so that they share its response.
  */
 export function useTopIncidents(search: TracesSearch, { service, hasSilenceNotice }: TopOptions) {
-  const { data: report, error } = useReport<IncidentReport>("incidents", search);
+  const { data: report, error } = useReport("incidents", search);
   const all = report?.incidents.filter((incident) => !service || affects(incident, service)) ?? [];
   const listed = hasSilenceNotice ? withoutOngoingSilence(all) : all;
   const isOnlySilence = all.length > 0 && listed.length === 0;

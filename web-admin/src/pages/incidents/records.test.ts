@@ -2,6 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { WhoAmIResponseSchema } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { expect, test } from "vitest";
 import { firingAlerts, reportsIncident } from "../alerts/firing";
+import { ruleGroups } from "../alerts/testRules";
 import { describeHarm } from "./harm";
 import { incidentLink } from "./links";
 import {
@@ -110,8 +111,14 @@ test("accepting needs rules:write for the incident's tenant", () => {
 
 test("an alert reports the incident with its ID, or an ongoing one of its service that has no ID", () => {
   const alertWith = (annotations: Record<string, string>) => {
-    const alert = { state: "firing", activeAt: "1970-01-01T02:32:00Z", labels: { service: "cart" }, annotations };
-    return firingAlerts({ groups: [{ name: "shop", rules: [{ name: "Incident", alerts: [alert] }] }] })[0]!;
+    const alert = {
+      state: "firing" as const,
+      value: "1",
+      activeAt: "1970-01-01T02:32:00Z",
+      labels: { service: "cart" },
+      annotations,
+    };
+    return firingAlerts(ruleGroups({ name: "Incident", alerts: [alert] }))[0]!;
   };
   const alert = alertWith({ incident_id: ID });
   expect(reportsIncident(alert, [incident({ id: ID })])).toBe(true);

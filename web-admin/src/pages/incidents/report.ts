@@ -1,63 +1,12 @@
-import type { ReportStatus } from "../traces/useReport";
+import type { Schemas } from "../../api/types";
 
-export type SymptomKind = "errors" | "queueDelay" | "latency" | "traffic" | "calls";
-/** `baseline` and `current` are the measure before and during the incident, in the unit of `kind`. */
-export type Symptom = {
-  kind: SymptomKind;
-  service: string;
-  namespace?: string;
-  endpoint?: string;
-  summary: string;
-  baseline: number;
-  current: number;
-};
-export type IncidentCause = {
-  kind: "service" | "consumer" | "database" | "queue" | "external" | "node" | "zone" | "telemetry";
-  name: string;
-  namespace?: string;
-  summary: string;
-  version?: string;
-  pod?: string;
-  endpoint?: string;
-  statement?: string;
-  exception?: string;
-  /** The attribute values that set the affected requests apart. */
-  conditions?: { key: string; value: string }[];
-  evidence: string[];
-  examples: string[];
-};
-/** The user who accepted an incident's symptoms as normal, and the time in Unix seconds. */
-export type Acceptance = { by: string; at: number };
-/** Times are Unix seconds. An incident without an end lasts until the end of the report. */
-export type Incident = {
-  /** The ID of the record. Minor changes have none, and incidents that are computed on request may have none. */
-  id?: string;
-  accepted?: Acceptance;
-  /** Absent if the affected services name no environment. */
-  environment?: string;
-  start: number;
-  end?: number;
-  baselineStart: number;
-  summary: string;
-  /** Estimates beyond the usual numbers. */
-  failedRequests: number;
-  delayedRequests: number;
-  symptoms: [Symptom, ...Symptom[]];
-  endpoints: { service: string; namespace?: string; name: string }[];
-  causes: IncidentCause[];
-  /** The first symptom's measure in each step from `start`. */
-  chart: { start: number; values: (number | null)[] };
-};
+export type SymptomKind = Schemas["SymptomKind"];
+export type Symptom = Schemas["Symptom"];
+export type IncidentCause = Schemas["Cause"];
+export type Acceptance = Schemas["Acceptance"];
+export type Incident = Schemas["Incident"];
 
-/** The response of `/api/incidents`, and of `/api/incidents/ID` with exactly one incident. */
-export type IncidentReport = ReportStatus & {
-  start: number;
-  end: number;
-  stepSeconds: number;
-  incidents: Incident[];
-  /** Changes that harm too few requests to be incidents. */
-  minorChanges: Incident[];
-};
+export type IncidentReport = Schemas["IncidentReport"];
 
 /** The name of a `telemetry` cause that affects all services. */
 const PIPELINE = "telemetry pipeline";

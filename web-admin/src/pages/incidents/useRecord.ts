@@ -2,7 +2,6 @@ import { type QueryClient, skipToken, useQuery } from "@tanstack/react-query";
 import { QueryApiError, queryApi } from "../../api/queryApi";
 import { REFRESH_MS } from "../traces/useReport";
 import { canChange } from "./records";
-import type { Acceptance, IncidentReport } from "./report";
 
 const QUERY_KEY = ["over", "incidents"];
 
@@ -11,7 +10,7 @@ export function useIncidentRecord(id: string | undefined, tenant: string | undef
   const { data, failureReason } = useQuery({
     queryKey: [...QUERY_KEY, tenant, id],
     queryFn: id
-      ? ({ signal }) => queryApi<IncidentReport>(`incidents/${encodeURIComponent(id)}`, {}, tenant, { signal })
+      ? ({ signal }) => queryApi("incidents/{incidentId}", { incidentId: id }, tenant, { signal })
       : skipToken,
     refetchInterval: ({ state }) =>
       state.data?.incidents.some((it) => canChange(it, Date.now() / 1000)) ? REFRESH_MS : false,
@@ -21,12 +20,10 @@ export function useIncidentRecord(id: string | undefined, tenant: string | undef
 }
 
 export const acceptIncident = (id: string, tenant: string | undefined) =>
-  queryApi<{ id: string; accepted: Acceptance }>(`incidents/accept/${encodeURIComponent(id)}`, {}, tenant, {
-    body: new Uint8Array(),
-  });
+  queryApi("incidents/accept/{incidentId}", { incidentId: id }, tenant, { body: new Uint8Array() });
 
 export const undoAcceptance = (id: string, tenant: string | undefined) =>
-  queryApi<{ id: string }>(`incidents/accept/${encodeURIComponent(id)}`, {}, tenant, { method: "DELETE" });
+  queryApi("incidents/accept/{incidentId}", { incidentId: id }, tenant, { method: "DELETE" });
 
 /** Reloads all records, lists of incidents and alerts. */
 export const reloadIncidents = (queries: QueryClient) =>

@@ -9,6 +9,7 @@ import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
 import { TextWithCode } from "../../ui/TextWithCode";
+import { policyLabel } from "../explain/describeDecision";
 
 const renderTimestamp = (unix: number) => (
   <span className={page.faint}>
@@ -28,7 +29,7 @@ const columns: readonly Column<Anomaly>[] = [
     ),
   },
   { name: "Anomaly", width: "auto", cell: ({ why }) => <TextWithCode>{capitalize(why)}</TextWithCode> },
-  { name: "Kept by", width: "14%", cell: ({ policy }) => policy.name },
+  { name: "Kept by", width: "14%", cell: ({ policy }) => policyLabel(policy) },
   { name: "Start (UTC)", width: "128px", number: true, cell: ({ since }) => renderTimestamp(since) },
   {
     name: "End",
@@ -43,7 +44,7 @@ const columns: readonly Column<Anomaly>[] = [
 export function AnomaliesSection({ tenant }: { tenant: string }) {
   const { data } = useQuery({
     queryKey: ["anomalies", tenant],
-    queryFn: () => queryApi<{ anomalies?: Anomaly[] }>("sampling/anomalies", {}, tenant),
+    queryFn: () => queryApi("sampling/anomalies", {}, tenant),
     refetchInterval: 30_000,
     retry: false,
   });

@@ -59,15 +59,10 @@ export function Backtest({ label = "Backtest on the last", tenant, specs, isChan
     queryFn: async ({ signal }) => {
       await delay(DEBOUNCE_MS, signal);
       const end = Math.ceil(Date.now() / 1000);
-      const simulated = await queryApi<BacktestResult>(
-        "sampling/simulate",
-        { start: end - Number(last), end },
-        tenant,
-        {
-          body,
-          signal,
-        },
-      );
+      const simulated = await queryApi("sampling/simulate", { start: end - Number(last), end }, tenant, {
+        body,
+        signal,
+      });
       return { simulated, seconds: Number(last) };
     },
     placeholderData: keepPreviousData,

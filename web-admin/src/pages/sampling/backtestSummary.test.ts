@@ -22,9 +22,11 @@ const simulated: BacktestResult = {
   kinds: [
     { rootServiceName: "shop", rootTraceName: "GET /health", traces: 500, kept: 0 },
     { rootServiceName: "shop", rootTraceName: "POST /pay", traces: 300, kept: 20 },
-    { traces: 4, kept: 0 },
+    { rootServiceName: "", rootTraceName: "", traces: 4, kept: 0 },
   ],
   patterns: { seen: 40, kept: 31 },
+  policies: [],
+  stretches: 1,
   share: 1,
 };
 

@@ -87,7 +87,7 @@ type RootOperationCount = { name: string; traces: number };
 export const fullyDroppedOperations = ({ kinds = [] }: BacktestResult): RootOperationCount[] =>
   kinds
     .filter(({ kept }) => kept === 0)
-    .map(({ rootServiceName = "", rootTraceName = "", traces }) => ({
+    .map(({ rootServiceName, rootTraceName, traces }) => ({
       name: `${rootServiceName} ${rootTraceName}`.trim() || "no root span",
       traces,
     }));

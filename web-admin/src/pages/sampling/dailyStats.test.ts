@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { DailySamplingStats } from "../../api/sampling";
 import { describeDay, describePolicyDecisions, labelDays, pickDayToShow } from "./dailyStats";
 
-const today: DailySamplingStats = { start: 86_400, traces: 10, kept: 1 };
+const today: DailySamplingStats = { start: 86_400, traces: 10, kept: 1, policies: [] };
 const yesterday: DailySamplingStats = {
   start: 0,
   traces: 8_000,

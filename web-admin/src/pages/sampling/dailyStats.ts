@@ -22,7 +22,7 @@ export const labelDays = (days: readonly DailySamplingStats[] = [], now = Date.n
 export const pickDayToShow = (days?: readonly DailySamplingStats[], now?: number) => labelDays(days, now)[0];
 
 /** Accounts for all traces of a day. The counts by policy omit those that no policy kept. */
-export function describeDay({ when, traces, kept, policies = [] }: LabelledDayStats): string {
+export function describeDay({ when, traces, kept, policies }: LabelledDayStats): string {
   const dropped = traces - kept;
   const byPolicy = policies.reduce((sum, one) => sum + (one.effect === "dropped" ? one.traces : 0), 0);
   const causes = [
@@ -38,7 +38,7 @@ export function describeDay({ when, traces, kept, policies = [] }: LabelledDaySt
 
 /** Describes a policy's decisions on one day, each with its fraction of all traces. */
 export const describePolicyDecisions = (day: DailySamplingStats, policy: number) =>
-  (day.policies ?? [])
+  day.policies
     .filter(({ id, traces }) => id === policy && traces > 0)
     .map(({ effect, traces }) => ({
       text: `${capitalize(underscoresToSpaces(effect))} ${formatCount(traces)}`,

@@ -8,7 +8,12 @@ import css from "./Services.module.css";
 
 const MAX_CAUSES = 3;
 const MAX_NAMES = 3;
-const KIND_LABELS = { service: "", database: "the database ", queue: "the queue ", external: "the external service " };
+const KIND_LABELS: Record<string, string> = {
+  service: "",
+  database: "the database ",
+  queue: "the queue ",
+  external: "the external service ",
+};
 
 type Props = {
   services: readonly ServiceStats[];

@@ -46,7 +46,7 @@ export function ServiceReportLayout({ title, search, params, notice, children }:
   const { data, failureReason, isPlaceholderData } = useQuery({
     queryKey: ["services", tenant, params, q, environment, range],
     queryFn: async ({ signal }) => {
-      const report = await queryApi<ServiceReport>(
+      const report: ServiceReport = await queryApi(
         "services",
         { q, environment, ...alignedRangeBounds(range), ...params },
         tenant,

@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { queryApi } from "../../api/queryApi";
 import { formatMinuteInZone, zoneName } from "../../format/timeZone";
 import { reportFilterText } from "../../traceql/query";
 import { useTimeZone } from "../../ui/useTimeZone";
@@ -23,7 +23,7 @@ export function useSilenceStart(report: ServiceReport, search: TracesSearch): nu
     queryKey: ["search", "newest trace", tenant, q, range],
     queryFn: async ({ signal }) => {
       const now = Math.ceil(Date.now() / 1000);
-      const { traces } = await queryApi<SearchResponse>("search", { q, start, end: now, limit: 1 }, tenant, { signal });
+      const { traces } = await queryApi("search", { q, start, end: now, limit: 1 }, tenant, { signal });
       const newest = traces?.[0];
       if (!newest) return null;
       const ended = Number(newest.startTimeUnixNano) / 1e9 + (newest.durationMs ?? 0) / 1000;

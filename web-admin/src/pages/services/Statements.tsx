@@ -1,20 +1,18 @@
 import { Link } from "@tanstack/react-router";
 import { QueryApiError } from "../../api/queryApi";
+import type { Schemas } from "../../api/types";
 import { formatCount, pluralize } from "../../format/quantity";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
 import type { TracesSearch } from "../traces/range";
 import { ReportMessage } from "../traces/ScopedPage";
-import { type ReportStatus, useReport } from "../traces/useReport";
+import { useReport } from "../traces/useReport";
 import { formatLatency } from "./metrics";
 import type { ServiceStats } from "./report";
 import css from "./Services.module.css";
 
-type StatementStats = Record<"database" | "statement" | "example", string> &
-  Record<"calls" | "errors" | "totalSeconds" | "meanSeconds" | "p95Seconds", number>;
-/** The response of `/api/statements`. */
-type StatementReport = ReportStatus & { sampledTraces: number; statements: StatementStats[] };
+type StatementStats = Schemas["StatementStats"];
 
 const TITLE = "Slowest database statements";
 const numberColumn = (name: string, cell: (row: StatementStats) => string) => ({
@@ -30,7 +28,7 @@ const withoutMiddle = (statement: string) => statement.replace(/^(.{30}).{10,}(.
 /** Lists the database statements on which a service spends the most time. Hidden if there are none. */
 export function StatementsSection({ service, search }: { service: ServiceStats; search: TracesSearch }) {
   const params = { service: service.name, namespace: service.namespace ?? "" };
-  const { data, error } = useReport<StatementReport>("statements", search, { params });
+  const { data, error } = useReport("statements", search, { params });
   const isUnavailable = error instanceof QueryApiError && [403, 404].includes(error.status);
   if (error && !isUnavailable) return <p className={css.detail}>Cannot load database statements: {error.message}</p>;
   if (!data?.statements.length) return null;

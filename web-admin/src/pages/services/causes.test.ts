@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import type { Incident, SymptomKind } from "../incidents/report";
 import { failureCauses, isReportedBy } from "./causes";
-import { displayName, type ServiceNode, type ServiceStats } from "./report";
+import { displayName, type ServiceStats } from "./report";
 
-const failing = (name: string, callee: string, more?: Partial<ServiceNode>): ServiceStats => ({
+const failing = (name: string, callee: string, more?: Partial<ServiceStats["failingCallee"]>): ServiceStats => ({
   name,
   problems: ["failing"],
   failingCallee: { kind: "service", name: callee, ...more },

@@ -16,7 +16,19 @@ const server = ({ hasOlderRequests }: { hasOlderRequests: boolean }) =>
         ? [{ version: "1" }, { version: "2", firstSeen: start + first * stepSeconds }]
         : [{ version: "2" }];
     const services = [{ name: "cart", problems: [], series }];
-    return { status: "COMPLETE", start, end, stepSeconds, services, versions, operations: [], edges: [] };
+    return {
+      status: "COMPLETE",
+      start,
+      end,
+      stepSeconds,
+      services,
+      versions,
+      operations: [],
+      edges: [],
+      environments: [],
+      errorGroups: [],
+      models: [],
+    };
   });
 
 test.each([true, false])("every step leads to the same minute (older requests: %s)", async (hasOlderRequests) => {

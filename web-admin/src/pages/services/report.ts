@@ -1,65 +1,27 @@
+import type { Schemas } from "../../api/types";
 import { qualifiedName } from "../../trace/serviceName";
 import { addConditions } from "../../traceql/filter";
 import { parseQuery, printQuery, reportFilterText } from "../../traceql/query";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
 
-/** The rate is per second, and the percentiles are in seconds. */
-export type RequestStats = { requests: number; errors: number; rate: number; p50: number; p95: number; p99: number };
-export type RequestSeries = Record<"rate" | "errorRatio" | "p50" | "p95" | "p99", (number | null)[]>;
-/** A period without requests has no value. */
-export type Periods<T> = { current?: T; previous?: T };
-export type RequestMetrics = Periods<RequestStats> & { series?: RequestSeries };
-export type HealthProblem = "unreachable" | "failing" | "slower" | "silent";
-export type ServiceStats = RequestMetrics & {
-  name: string;
-  namespace?: string;
-  problems: HealthProblem[];
-  failingCallee?: ServiceNode;
-  countsAllSpans?: boolean;
-};
-/** `namePattern` is a regular expression for the span names, if `name` has `{id}` in place of their IDs. */
-export type OperationStats = RequestMetrics & { name: string; kind: string; namePattern?: string };
-export type ServiceNode = {
-  name: string;
-  kind: "service" | "database" | "queue" | "external";
-  namespace?: string | undefined;
-  server?: string;
-};
-/** `delay` is the time that messages wait in the calling queue. */
-export type ServiceEdge = RequestMetrics & {
-  caller: ServiceNode;
-  callee: ServiceNode;
-  delay?: Periods<Pick<RequestStats, "requests" | "p50" | "p95" | "p99">>;
-};
-/** `firstSeen` is present if the version replaced or joined another one within the time range. */
-export type VersionStats = RequestMetrics & { version: string; firstSeen?: number };
-/** Failures of one kind that began in a service, with their number in each period. */
-export type ErrorGroup = {
-  operation: string;
-  type: string;
-  message: string;
-  frames?: string[];
-  current: number;
-  previous: number;
-};
-export type TokenUsage = { calls: number; inputTokens: number; outputTokens: number };
-export type ModelUsage = Periods<TokenUsage> & { service: ServiceNode; model: string };
+export type RequestStats = Schemas["PeriodTotals"];
+/** The console replaces the values of incomplete steps with null, also in the rate. */
+export type RequestSeries = Record<keyof Schemas["RequestTimeSeries"], (number | null)[]>;
+type WithGaps<Entry> = Omit<Entry, "series"> & { series?: RequestSeries };
+export type RequestMetrics = WithGaps<Schemas["RequestStats"]>;
+export type HealthProblem = Schemas["ServiceProblem"];
+export type ServiceStats = WithGaps<Schemas["ServiceEntry"]>;
+export type OperationStats = WithGaps<Schemas["OperationEntry"]>;
+export type ServiceNode = Omit<Schemas["ServiceMapNode"], "namespace"> & { namespace?: string | undefined };
+export type ServiceEdge = Schemas["CallEdge"];
+export type VersionStats = Schemas["VersionEntry"];
+export type ErrorGroup = Schemas["ServiceErrorGroup"];
+export type TokenUsage = Schemas["AiModelUsage"];
+export type ModelUsage = Schemas["AiModelReport"];
 
-/** The response of `/api/services`. */
-export type ServiceReport = {
-  start: number;
-  end: number;
-  stepSeconds: number;
+export type ServiceReport = Omit<Schemas["ServiceReport"], "services" | "operations"> & {
   services: ServiceStats[];
   operations: OperationStats[];
-  omittedOperations?: number;
-  edges: ServiceEdge[];
-  environments?: string[];
-  versions?: VersionStats[];
-  errorGroups?: ErrorGroup[];
-  models?: ModelUsage[];
-  status: "COMPLETE" | "PARTIAL";
-  message?: string;
 };
 
 /** Returns the end of each step of a series. */

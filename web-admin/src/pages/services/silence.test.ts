@@ -14,6 +14,10 @@ const report = (...rates: (number | null)[][]): ServiceReport => ({
   })),
   operations: [],
   edges: [],
+  environments: [],
+  errorGroups: [],
+  models: [],
+  versions: [],
   status: "COMPLETE",
 });
 

@@ -1,6 +1,7 @@
-import type { ModelUsage, Periods, TokenUsage } from "./report";
+import type { ModelUsage, TokenUsage } from "./report";
 
-export type ModelTotals = Required<Periods<TokenUsage>> & { model: string };
+type Period = "current" | "previous";
+export type ModelTotals = Record<Period, TokenUsage> & { model: string };
 
 /** Adds up the usage of each model over all services. The model with the most tokens comes first. */
 export function totalsByModel(usage: readonly ModelUsage[]): ModelTotals[] {
@@ -8,7 +9,7 @@ export function totalsByModel(usage: readonly ModelUsage[]): ModelTotals[] {
   return Array.from(
     Map.groupBy(usage, ({ model }) => model),
     ([model, rows]) => {
-      const total = (period: keyof Periods<TokenUsage>): TokenUsage => {
+      const total = (period: Period): TokenUsage => {
         const sum = (field: keyof TokenUsage) => rows.reduce((sum, row) => sum + (row[period]?.[field] ?? 0), 0);
         return { calls: sum("calls"), inputTokens: sum("inputTokens"), outputTokens: sum("outputTokens") };
       };

@@ -33,9 +33,7 @@ export function useVersions(report: ServiceReport | undefined, service: ServiceN
     queryKey: ["over", "first seen", tenant, params, inexact, stepSeconds],
     queryFn: async ({ signal }) => {
       const load = (start: number, end: number) =>
-        queryApi<ServiceReport>("services", { ...params, start, end, points: MAX_POINTS, compare: "false" }, tenant, {
-          signal,
-        });
+        queryApi("services", { ...params, start, end, points: MAX_POINTS, compare: false }, tenant, { signal });
       const found = new Map<string, number>();
       for (const { version, start } of inexact)
         found.set(version, await findFirstMinute(version, start, stepSeconds, load));
@@ -55,8 +53,8 @@ export function useVersions(report: ServiceReport | undefined, service: ServiceN
 
 /** Loads the marks of a service. */
 export function useVersionMarks(name: string, namespace: string | undefined, search: TracesSearch) {
-  const params = { service: name, namespace: namespace ?? "", points: "60" };
-  const { data } = useReport<ServiceReport>("services", search, { params });
+  const params = { service: name, namespace: namespace ?? "", points: 60 };
+  const { data } = useReport("services", search, { params });
   const versions = useVersions(data, { name, namespace }, search);
   return useMemo(() => versionMarks(versions), [versions]);
 }

@@ -16,7 +16,6 @@ import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker"
 import { TypedQueryError } from "../traces/TypedQueryError";
 import { useEnvironments } from "../traces/useEnvironments";
 import { BaselinePicker } from "./Baseline";
-import type { LatencyComparison } from "./comparison";
 import { ComparisonResult } from "./Result";
 import css from "./Slower.module.css";
 import { comparedPeriods, type SlowerSearch } from "./search";
@@ -41,7 +40,7 @@ export function SlowdownPage() {
     queryKey: ["slower", q, baselineQ, periods, tenant],
     queryFn: ({ signal }) => {
       const baseline = { baselineQ, baselineStart: periods.baseline.start, baselineEnd: periods.baseline.end };
-      return queryApi<LatencyComparison>("latency/compare", { q, ...periods.current, ...baseline }, tenant, { signal });
+      return queryApi("latency/compare", { q, ...periods.current, ...baseline }, tenant, { signal });
     },
     enabled: !isPending,
   });

@@ -1,5 +1,5 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { queryApi, type RangeQueryResponse } from "../../api/queryApi";
+import { queryApi } from "../../api/queryApi";
 import { type ChartLine, LineChart } from "../../ui/Chart";
 import { formatSeconds, stepEnds, valuesAt } from "../traces/explore/series";
 import { chartStepSeconds } from "../traces/range";
@@ -23,14 +23,9 @@ export function LatencyTimeline({ q, periods, tenant, onSelect }: Props) {
     placeholderData: keepPreviousData,
     queryFn: async ({ signal }) => {
       const steps = { start: from, end: current.end, step: chartStepSeconds({ from, to: current.end }) };
-      const { series = [] } = await queryApi<RangeQueryResponse>(
-        "metrics/query_range",
-        { q: timelineQuery(q), ...steps },
-        tenant,
-        {
-          signal,
-        },
-      );
+      const { series = [] } = await queryApi("metrics/query_range", { q: timelineQuery(q), ...steps }, tenant, {
+        signal,
+      });
       const times = series[0] ? stepEnds(steps) : [];
       const means = valuesAt(times, series[0] ?? {});
       const firstCurrent = times.filter((time) => time <= current.start).length;

@@ -1,52 +1,17 @@
+import type { Schemas } from "../../api/types";
 import { formatPercent } from "../../format/quantity";
 import { formatDuration } from "../../format/time";
 import { qualifiedName } from "../../trace/serviceName";
 
-type BaselineAndCurrent<T> = { baseline: T; current: T };
-export type ExampleTrace = { traceId: string; durationNanos: number };
+export type ExampleTrace = Schemas["ExampleTrace"];
 
-export type LatencyContribution = BaselineAndCurrent<{ callsPerRequest: number; selfNanosPerCall: number }> & {
-  service: string;
-  name: string;
-  /** Present for the gap between this caller and the operation. */
-  caller?: string;
-  change: "slowerCalls" | "lessConcurrency" | "moreCalls" | "newCalls";
-  addedNanos: number;
-};
+export type LatencyContribution = Schemas["OperationContribution"];
 
-export type SlowdownCause = {
-  service: string;
-  namespace?: string;
-  addedNanos: number;
-  affectedFraction: number;
-  slowdownFactor: number;
-  pValue: number;
-  traces: BaselineAndCurrent<number>;
-  contributions: LatencyContribution[];
-  examples: ExampleTrace[];
-  baselineExample?: ExampleTrace;
-};
+export type SlowdownCause = Schemas["SlowdownCause"];
 
-export type RequestType = BaselineAndCurrent<{ fraction: number; meanNanos: number }> & {
-  service: string;
-  name?: string;
-  firstCall?: string;
-};
+export type RequestType = Schemas["RequestTypeSummary"];
 
-/** The response of `/api/latency/compare`. */
-export type LatencyComparison = BaselineAndCurrent<{
-  sampledTraces: number;
-  comparedTraces: number;
-  estimatedTraces: number;
-  failedFraction: number;
-  meanNanos: number;
-}> & {
-  verdict: "slower" | "faster" | "unchanged" | "moreErrors" | "insufficientData";
-  addedNanos: number;
-  mixNanos: number;
-  causes: SlowdownCause[];
-  requestTypes: RequestType[];
-};
+export type LatencyComparison = Schemas["LatencySampleComparisonResponse"];
 
 /** A change of the request mix is mentioned if it is at least this fraction of the baseline's mean duration. */
 const NOTABLE_MIX = 0.1;

@@ -13,7 +13,14 @@ test("the baseline is the period before, unless the URL names another", () => {
 });
 
 test("a changed mix is explained, and an empty side is named", () => {
-  const sample = { sampledTraces: 50, comparedTraces: 50, estimatedTraces: 50, failedFraction: 0, meanNanos: 100e6 };
+  const sample = {
+    sampledTraces: 50,
+    comparedTraces: 50,
+    estimatedTraces: 50,
+    outlierTraces: 0,
+    failedFraction: 0,
+    meanNanos: 100e6,
+  };
   const same: LatencyComparison = {
     verdict: "unchanged",
     baseline: sample,
@@ -40,6 +47,7 @@ const cart: SlowdownCause = {
   service: "cart",
   addedNanos: 20e6,
   affectedFraction: 0.2,
+  relativeChange: 0.2,
   slowdownFactor: 5,
   pValue: 0,
   traces: { baseline: 20, current: 20 },
@@ -48,7 +56,14 @@ const cart: SlowdownCause = {
 };
 
 test("a slower service is not called the cause if requests are faster overall", () => {
-  const sample = { sampledTraces: 100, comparedTraces: 100, estimatedTraces: 100, failedFraction: 0, meanNanos: 855e6 };
+  const sample = {
+    sampledTraces: 100,
+    comparedTraces: 100,
+    estimatedTraces: 100,
+    outlierTraces: 0,
+    failedFraction: 0,
+    meanNanos: 855e6,
+  };
   const heading = (meanNanos: number) =>
     describeVerdict({
       verdict: "slower",

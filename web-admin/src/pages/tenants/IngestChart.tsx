@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useContext, useMemo } from "react";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
-import { QueryApiError, queryApi, type RangeQueryResponse } from "../../api/queryApi";
+import { QueryApiError, queryApi } from "../../api/queryApi";
 import { RevisionTimeContext } from "../../api/revisionTime";
 import { useDailySamplingStats } from "../../api/sampling";
 import { formatCount, pluralize } from "../../format/quantity";
@@ -26,11 +26,7 @@ export function IngestChart({ tenant }: { tenant: string }) {
     queryFn: () => {
       const until = revisionTime === undefined ? Date.now() / 1000 : Number(revisionTime / 1_000_000_000n);
       const end = Math.ceil(until / STEP) * STEP;
-      return queryApi<RangeQueryResponse>(
-        "metrics/query_range",
-        { q: "{} | rate()", start: end - HOUR, end, step: `${STEP}s` },
-        tenant,
-      );
+      return queryApi("metrics/query_range", { q: "{} | rate()", start: end - HOUR, end, step: `${STEP}s` }, tenant);
     },
     refetchInterval: revisionTime === undefined && 30_000,
     retry: false,
@@ -38,7 +34,7 @@ export function IngestChart({ tenant }: { tenant: string }) {
   const today = useDailySamplingStats(tenant).data?.days?.find(({ start }) => start + DAY > Date.now() / 1000);
   const { times, lines, sum } = useMemo(() => {
     const samples = data?.series?.[0]?.samples ?? [];
-    const values = samples.map(({ value }) => value ?? 0);
+    const values = samples.map(({ value }) => Number(value ?? 0));
     const times = samples.map(({ timestampMs }) => Number(timestampMs) / 1000);
     const shown = hideIncompleteSteps(values, times, dataUpdatedAt / 1000);
     return {

@@ -20,10 +20,10 @@ export function RejectionList({ of }: { of: readonly RejectionCounts[] }) {
 export function RejectedSpans({ tenant }: { tenant: string }) {
   const { data, error } = useQuery({
     queryKey: ["refusals", tenant],
-    queryFn: () => queryApi<{ refusals?: RejectionCounts[] }>("refusals", {}, tenant),
+    queryFn: () => queryApi("refusals", {}, tenant),
     refetchInterval: 10_000,
     retry: false,
   });
   if (error) return <span title={error.message}>Not known</span>;
-  return data && <RejectionList of={data.refusals ?? []} />;
+  return data && <RejectionList of={data.refusals} />;
 }

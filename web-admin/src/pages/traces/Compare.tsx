@@ -13,13 +13,7 @@ import page from "../../ui/Page.module.css";
 import { TraceNotFound } from "../explain/TraceNotFound";
 import css from "./Compare.module.css";
 import { TenantPicker, TenantSwitcher } from "./TenantPicker";
-import {
-  type ComparedTrace,
-  describeDiffSummary,
-  listSpanDiffs,
-  type SpanDiff,
-  type TraceDiffResponse,
-} from "./traceDiff";
+import { type ComparedTrace, describeDiffSummary, listSpanDiffs, type SpanDiff } from "./traceDiff";
 
 /** Compares a trace with a baseline trace, and shows the spans that were added, removed or changed. */
 export function CompareTracesPage() {
@@ -34,9 +28,11 @@ export function CompareTracesPage() {
     refetch,
   } = useQuery({
     queryKey: ["diff", trace, other, tenant],
-    queryFn: () => {
+    queryFn: async () => {
       const body = { base: { traceId: other }, compare: { traceId: trace }, format: "trace-summary-v0-composed" };
-      return queryApi<TraceDiffResponse>("v2/traces/diff", {}, tenant, { body });
+      const diff = await queryApi("v2/traces/diff", {}, tenant, { body });
+      if (!("summary" in diff)) throw new Error("The response has no summary.");
+      return diff;
     },
     staleTime: Number.POSITIVE_INFINITY,
   });

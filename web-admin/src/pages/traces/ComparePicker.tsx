@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
-import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { queryApi } from "../../api/queryApi";
 import { formatMillis } from "../../format/time";
 import { formatMomentInZone } from "../../format/timeZone";
 import type { Trace } from "../../trace/columns";
@@ -36,7 +36,7 @@ export function CompareTracePicker({
     queryKey: ["like", trace.id, tenant],
     queryFn: () => {
       const q = `{ trace:rootService = ${JSON.stringify(service)} && trace:rootName = ${JSON.stringify(name)} }`;
-      return queryApi<SearchResponse>("search", { q, ...rangeBounds(range), limit: 50 }, tenant);
+      return queryApi("search", { q, ...rangeBounds(range), limit: 50 }, tenant);
     },
     retry: false,
   });

@@ -48,6 +48,7 @@ export function ExporterSnippets({ tenant, token, withDemo }: Props) {
   });
 }
 
+/** The OpenAPI document has no schema for this response. */
 type MisdirectedRequest = {
   protocol: string;
   sentTo: string;

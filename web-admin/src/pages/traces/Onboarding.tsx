@@ -3,7 +3,7 @@ import { useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type ReactNode, useEffect, useRef } from "react";
 import { SessionService } from "takt-admin/gen/takt/admin/v1/session_pb";
-import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { queryApi } from "../../api/queryApi";
 import { Loading } from "../../ui/EmptyState";
 import { ExporterSnippets, MisdirectedSpansNotice, useRequiresToken } from "./ExporterSnippets";
 import { NoResults } from "./NoResults";
@@ -21,9 +21,7 @@ export function useEmptyTenantCheck(nothingFound: boolean, tenant: string | unde
     queryFn: async () => {
       const end = Math.ceil(Date.now() / 1000) + 60;
       const any = async (q: string) =>
-        Boolean(
-          (await queryApi<SearchResponse>("search", { q, start: end - WEEK, end, limit: 1 }, tenant)).traces?.length,
-        );
+        Boolean((await queryApi("search", { q, start: end - WEEK, end, limit: 1 }, tenant)).traces?.length);
       const [hasKept, hasDropped] = await Promise.all([any("{ }"), any("{ } with (dropped=true)")]);
       return { isEmpty: !hasKept && !hasDropped, hasDropped };
     },

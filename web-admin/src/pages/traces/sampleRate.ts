@@ -6,7 +6,7 @@ import type { SearchHit } from "./explore/rows";
 export function formatSampleRate({ spanSet }: Pick<SearchHit, "spanSet">): string | undefined {
   const attribute = spanSet?.attributes?.find(({ key }) => key === "sampling.probability");
   if (!attribute) return undefined;
-  const probability = attribute.value.doubleValue ?? 0;
+  const probability = Number(attribute.value?.doubleValue ?? 0);
   if (probability === 0) return "restored";
   return probability > 0.5 ? `${formatPercent(probability)} kept` : `1 in ${formatSampleWeight(probability)}`;
 }

@@ -1,4 +1,6 @@
-export type ReceiverSettings = { grpcPort: number; httpPort: number; tls: boolean };
+import type { ResponseOf } from "../../api/types";
+
+export type ReceiverSettings = ResponseOf<"/console/receivers.json">;
 
 /** Where spans go, and the headers that they need. `tenant` and `token` are undefined if the server needs none. */
 export type SnippetTarget = ReceiverSettings & {

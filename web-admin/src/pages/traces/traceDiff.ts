@@ -1,33 +1,15 @@
+import type { Schemas } from "../../api/types";
 import { pluralize } from "../../format/quantity";
 import { formatMillis } from "../../format/time";
 
-export type ComparedTrace = {
-  traceId: string;
-  rootService?: string;
-  rootName?: string;
-  spanCount: number;
-  errorSpanCount: number;
-  durationMs: number;
-};
+export type ComparedTrace = Schemas["TraceSummary"];
 type DiffSummary = {
-  warnings?: { message: string }[];
-  base: ComparedTrace;
-  compare: ComparedTrace;
-  stats: { traceLatencyDeltaMs: number; spanCountDelta: number; errorSpanDelta: number };
+  stats: Pick<Schemas["SummaryDeltas"], "traceLatencyDeltaMs" | "spanCountDelta" | "errorSpanDelta">;
 };
-type SpanReference = { path: number[]; service: string; name: string };
-type FieldChange = {
-  target: { type: "field"; name: string } | { type: "attribute"; key: string };
-  before: unknown;
-  after: unknown;
-};
-type SpanSnapshot = SpanReference & { duration_nanos: number; status: string };
-export type TracePatch = {
-  modified: { span: SpanReference; changes: FieldChange[] }[];
-  added: { span: SpanSnapshot }[];
-  removed: { span: SpanSnapshot }[];
-};
-export type TraceDiffResponse = { summary: DiffSummary; patch?: TracePatch; patchOmitted?: { bytes: number } };
+type SpanReference = Schemas["SpanRef"];
+type FieldChange = Schemas["SpanChange"];
+type SpanSnapshot = Schemas["SpanSnapshot"];
+export type TracePatch = Pick<Schemas["TracePatch"], "modified" | "added" | "removed">;
 
 /**
  * A span that differs between two traces. Durations are in nanoseconds. They are undefined if a trace lacks the span,

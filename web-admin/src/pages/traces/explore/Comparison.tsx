@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { type InstantQueryResponse, queryApi } from "../../../api/queryApi";
+import { queryApi } from "../../../api/queryApi";
 import { pluralize } from "../../../format/quantity";
 import { withFieldValues } from "../../../traceql/filter";
 import { printQuery, spanFilterOnly } from "../../../traceql/query";
@@ -32,12 +32,9 @@ export function AttributeComparison({ scope, selection }: { scope: SearchScope; 
   const { data, failureReason } = useQuery({
     queryKey: ["over", "compare", q, range, tenant],
     queryFn: async ({ signal }) => {
-      const { series = [], message } = await queryApi<InstantQueryResponse>(
-        "metrics/query",
-        { q, ...rangeBounds(range) },
-        tenant,
-        { signal },
-      );
+      const { series = [], message } = await queryApi("metrics/query", { q, ...rangeBounds(range) }, tenant, {
+        signal,
+      });
       return { ...compareFields(series), message };
     },
     placeholderData: (previous) => previous,

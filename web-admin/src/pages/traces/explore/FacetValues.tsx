@@ -1,6 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
 import { type CSSProperties, useState } from "react";
-import type { InstantQueryResponse } from "../../../api/queryApi";
 import { EllipsizedName } from "../../../trace/Name";
 import { excludeValue, filteredValues, withFieldValues } from "../../../traceql/filter";
 import { buildMetricsQuery, type Query, selectedFields, withSelectedFields } from "../../../traceql/query";
@@ -31,7 +30,7 @@ async function countValues(field: string, query: Query, { range, tenant, search 
     series = [],
     status,
     message,
-  } = await queryMetrics<InstantQueryResponse>("query", { q, ...rangeBounds(range) }, tenant, signal);
+  } = await queryMetrics("metrics/query", { q, ...rangeBounds(range) }, tenant, signal);
   const byLiteral = new Map<string, Required<FacetValue>>();
   for (const { labels, value: spans = 0 } of series) {
     const label = labels?.[0]?.value;
@@ -40,7 +39,11 @@ async function countValues(field: string, query: Query, { range, tenant, search 
     for (const value of label.arrayValue?.values ?? [label]) {
       const literal = toTraceQlLiteral(field, value);
       if (literal === undefined) continue;
-      byLiteral.set(literal, { text: valueText(value), literal, spans: spans + (byLiteral.get(literal)?.spans ?? 0) });
+      byLiteral.set(literal, {
+        text: valueText(value),
+        literal,
+        spans: Number(spans) + (byLiteral.get(literal)?.spans ?? 0),
+      });
     }
   }
   return {

@@ -59,7 +59,7 @@ export function SearchResults({ scope, found, hasDropped }: Props) {
     const next = order.startsWith("-") ? `${order.slice(1)} asc` : `${order} desc`;
     onQuery({ ...query, order: next === "start desc" ? undefined : next });
   };
-  const omitsSpans = rows.some(({ spanSet, span }) => span && spanSet && spanSet.matched > SPANS_PER_TRACE);
+  const omitsSpans = rows.some(({ spanSet, span }) => span && (spanSet?.matched ?? 0) > SPANS_PER_TRACE);
   return (
     <>
       <ResultNotes notes={pages?.flatMap(({ remarks }) => remarks) ?? []} />

@@ -61,12 +61,14 @@ function buildSeriesRows({ steps, series, now }: SeriesResult, times: number[], 
     const known = values.filter((value) => value !== null);
     if (known.length === 0) return [];
     const exemplars = (series.exemplars ?? []).flatMap(({ labels, timestampMs, value = 0 }) => {
-      const trace = labels?.find(({ key }) => key === "trace:id")?.value.stringValue;
+      const trace = labels?.find(({ key }) => key === "trace:id")?.value?.stringValue;
       const time = Number(timestampMs) / 1000;
       const at = times.findIndex((end) => end >= time);
       const onLine = values[at];
       if (!trace || time < steps.start || typeof onLine !== "number") return [];
-      return isPerSpan ? { trace, time: Math.max(time, times[0]!), value } : { trace, time: times[at]!, value: onLine };
+      return isPerSpan
+        ? { trace, time: Math.max(time, times[0]!), value: Number(value) }
+        : { trace, time: times[at]!, value: onLine };
     });
     const average = known.reduce((a, b) => a + b) / known.length;
     return {

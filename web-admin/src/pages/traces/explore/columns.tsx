@@ -171,7 +171,7 @@ const matched: Column<ResultRow> = {
   width: "92px",
   small: false,
   number: true,
-  cell: ({ spanSet }) => spanSet && formatCount(spanSet.matched),
+  cell: ({ spanSet }) => spanSet && formatCount(spanSet.matched ?? 0),
 };
 
 const sampled = (restored: ReadonlySet<string>): Column<ResultRow> => ({

@@ -16,10 +16,11 @@ const emptyCounts = (): ValueCounts => ({ total: 0, byValue: new Map() });
 export function compareFields(series: NonNullable<InstantQueryResponse["series"]>) {
   const byField = new Map<string, Record<ComparisonGroup, ValueCounts>>();
   const sizes = { selection: 0, baseline: 0 };
-  for (const { labels = [], value: spans = 0 } of series) {
-    const type = labels.find(({ key }) => key === "__meta_type")?.value.stringValue;
-    const label = labels.find(({ key }) => !key.startsWith("__meta_"));
-    if (!type || !label) continue;
+  for (const { labels = [], value = 0 } of series) {
+    const spans = Number(value);
+    const type = labels.find(({ key }) => key === "__meta_type")?.value?.stringValue;
+    const label = labels.find(({ key }) => !key?.startsWith("__meta_"));
+    if (!type || !label?.key) continue;
     const group = type.startsWith("selection") ? "selection" : "baseline";
     const counts = byField.get(label.key) ?? { selection: emptyCounts(), baseline: emptyCounts() };
     byField.set(label.key, counts);

@@ -1,5 +1,6 @@
 import { type QueryClient, queryOptions } from "@tanstack/react-query";
 import { queryApi } from "../../../api/queryApi";
+import type { ParamsOf } from "../../../api/types";
 import type { CompletionProvider } from "../../../traceql/complete";
 import { fieldName } from "../../../traceql/values";
 import { rangeBounds, type TimeRange } from "../range";
@@ -21,11 +22,10 @@ export const attributesQuery = (tenant: string | undefined, range?: TimeRange) =
   queryOptions({
     queryKey: ["over", "attributes", tenant, range],
     queryFn: async () => {
-      type Tags = { scopes?: { name: string; tags?: string[] }[] };
-      const { scopes = [], remarks } = await queryApi<Tags>("v2/search/tags", range && rangeBounds(range), tenant);
+      const { scopes = [], remarks } = await queryApi("v2/search/tags", range ? rangeBounds(range) : {}, tenant);
       const fields = scopes
         .filter(({ name }) => name !== "intrinsic")
-        .flatMap(({ name, tags = [] }) => tags.filter(Boolean).map((tag) => fieldName(name, tag)));
+        .flatMap(({ name = "", tags = [] }) => tags.filter(Boolean).map((tag) => fieldName(name, tag)));
       return { fields, remarks };
     },
   });
@@ -33,12 +33,12 @@ export const attributesQuery = (tenant: string | undefined, range?: TimeRange) =
 /** Lists the values of a field, each with its TraceQL literal. */
 export async function fetchFieldValues(
   field: string,
-  params: Parameters<typeof queryApi>[1],
+  params: Omit<ParamsOf<"v2/search/tag/{tag}/values">, "tag">,
   tenant: string | undefined,
 ) {
-  const { tagValues = [], remarks } = await queryApi<{ tagValues?: { type: string; value?: string }[] }>(
-    `v2/search/tag/${encodeURIComponent(field)}/values`,
-    { limit: MAX_VALUES, ...params },
+  const { tagValues = [], remarks } = await queryApi(
+    "v2/search/tag/{tag}/values",
+    { tag: field, limit: MAX_VALUES, ...params },
     tenant,
   );
   const values = tagValues.map(({ type, value = "" }) => ({

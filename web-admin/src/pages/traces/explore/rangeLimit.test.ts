@@ -27,7 +27,12 @@ test("after a rejection, the tenant's long queries are not sent for a minute", a
   vi.stubGlobal("fetch", fetch);
   const isSent = async (tenant: string, end: number) => {
     fetch.mockClear();
-    const result = queryMetrics("query", { q: "{ } | rate()", start: 0, end }, tenant, new AbortController().signal);
+    const result = queryMetrics(
+      "metrics/query",
+      { q: "{ } | rate()", start: 0, end },
+      tenant,
+      new AbortController().signal,
+    );
     await expect(result).rejects.toThrow("1h0m0s");
     return fetch.mock.calls.length > 0;
   };

@@ -1,6 +1,7 @@
 // Metrics queries allow a shorter time range than searches do. The server states the tenant's limit when it rejects a query.
 
 import { QueryApiError, queryApi } from "../../../api/queryApi";
+import type { KnownParams, ParamsOf } from "../../../api/types";
 import type { TimeRange } from "../range";
 
 /** How long a reported limit is cached. It expires because an operator may have raised the limit. */
@@ -24,16 +25,16 @@ export const truncateRange = (range: TimeRange, seconds: number): TimeRange =>
   "since" in range ? { since: String(seconds) } : { from: range.to - seconds, to: range.to };
 
 /** Runs a metrics query. If it exceeds a limit that the server has just reported, it fails without a request. */
-export async function queryMetrics<T>(
-  path: "query" | "query_range",
-  params: { q: string; start: number; end: number; step?: number },
+export async function queryMetrics<Path extends "metrics/query" | "metrics/query_range", Params extends ParamsOf<Path>>(
+  path: Path,
+  params: KnownParams<Path, Params> & { start: number; end: number },
   tenant: string | undefined,
   signal: AbortSignal,
 ) {
   const known = rejections.get(tenant);
   if (known && Date.now() < known.until && params.end - params.start > known.maxSeconds) throw known.error;
   try {
-    return await queryApi<T>(`metrics/${path}`, params, tenant, { signal });
+    return await queryApi<Path, Params>(path, params, tenant, { signal });
   } catch (error) {
     const maxSeconds = exceededRangeLimit(error);
     if (maxSeconds) rejections.set(tenant, { error, maxSeconds, until: Date.now() + REMEMBER_MS });

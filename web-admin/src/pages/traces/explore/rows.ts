@@ -14,7 +14,7 @@ export const spanSetKeys = (hits: SearchHit[]) => [
   ...new Set(
     hits
       .flatMap(({ spanSets = [] }) => spanSets.flatMap(({ attributes = [] }) => attributes))
-      .map(({ key }) => key)
+      .map(({ key = "" }) => key)
       .filter((key) => key.endsWith(")")),
   ),
 ];
@@ -68,6 +68,6 @@ export function selectedFieldValue(
     case "trace:duration":
       return toDurationValue((hit.durationMs ?? 0) * 1e6);
   }
-  const scoped = span?.attributes?.find(({ key }) => isSameField(key, field))?.value;
+  const scoped = span?.attributes?.find(({ key = "" }) => isSameField(key, field))?.value;
   return scoped ?? (ambiguous.includes(field) ? undefined : findAttribute(span, unscopedKey(field)));
 }

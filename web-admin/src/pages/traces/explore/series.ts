@@ -43,12 +43,12 @@ export function valuesAt(times: number[], { samples = [] }: TimeSeries): (number
 
 /** Returns the labels that come from the query's `by` clause. */
 export const groupLabels = ({ labels = [] }: { labels?: Attribute[] }) =>
-  labels.filter(({ key }) => key !== "p" && !key.startsWith("__"));
+  labels.map(({ key = "", value = {} }) => ({ key, value })).filter(({ key }) => key !== "p" && !key.startsWith("__"));
 
 export function seriesName(series: TimeSeries): string {
   const quantile = series.labels?.find(({ key }) => key === "p")?.value;
   const names = groupLabels(series).map(({ value }) => valueText(value));
-  if (quantile) names.push(`p${Number((100 * (quantile.doubleValue ?? 0)).toPrecision(6))}`);
+  if (quantile) names.push(`p${Number((100 * Number(quantile.doubleValue ?? 0)).toPrecision(6))}`);
   return names.join(" · ") || "all spans";
 }
 
@@ -69,7 +69,7 @@ const MAX_POWER = 1023;
 
 /** Returns the upper bound of a histogram's bucket. */
 export const bucketUpperBound = ({ labels }: { labels?: Attribute[] }) =>
-  labels?.find(({ key }) => key === "__bucket")?.value.doubleValue ?? 0;
+  Number(labels?.find(({ key }) => key === "__bucket")?.value?.doubleValue ?? 0);
 
 /**
  * Builds a heat map from the series of `histogram_over_time(field)`. Returns nothing if they count no spans.
@@ -81,7 +81,7 @@ export function toHeatMapGrid(steps: SteppedRange, series: TimeSeries[], field: 
   // Durations are bucketed in nanoseconds, but reported in seconds.
   const unit = isDurationField(field) ? 1e-9 : 1;
   const counted = series
-    .map((one) => ({ upper: Number(bucketUpperBound(one)) / unit, values: valuesAt(times, one) }))
+    .map((one) => ({ upper: bucketUpperBound(one) / unit, values: valuesAt(times, one) }))
     .filter(({ values }) => values.some(Boolean));
 
   const isOnAxis = (upper: number) => upper > (isDurationField(field) ? 1.01 : 0);

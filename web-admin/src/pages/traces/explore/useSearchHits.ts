@@ -1,6 +1,6 @@
 import { keepPreviousData, useInfiniteQuery, useQueries } from "@tanstack/react-query";
 import { useMemo } from "react";
-import { queryApi, type SearchResponse } from "../../../api/queryApi";
+import { queryApi } from "../../../api/queryApi";
 import { parseQuery, printQuery, selectedFields, withHint, withSelectedFields } from "../../../traceql/query";
 import { ambiguousFields } from "../../../traceql/resultKeys";
 import { valueText } from "../../../traceql/values";
@@ -45,7 +45,7 @@ export function useSearchHits(scope: SearchScope) {
         limit: PAGE_SIZE,
         spss: fields.length > 0 ? SPANS_PER_TRACE : 1,
       };
-      const { traces = [], remarks, nextPage } = await queryApi<SearchResponse>("search", params, tenant, { signal });
+      const { traces = [], remarks, nextPage } = await queryApi("search", params, tenant, { signal });
       const shown = nextPage ? remarks.map((remark) => remark.replace(LIMIT_REMARK, "")) : remarks;
       return { hits: traces, remarks: shown, start: when.start, end: when.end, nextPage, fields, ambiguous };
     },
@@ -73,7 +73,7 @@ async function findErrorOrigins(
     "select(resource.service.name, name, statusMessage)",
   ];
   const params = { q: printQuery({ stages, hints: query.hints }), start, end, limit: PAGE_SIZE, spss: SPANS_PER_TRACE };
-  const { traces = [] } = await queryApi<SearchResponse>("search", params, tenant, { signal });
+  const { traces = [] } = await queryApi("search", params, tenant, { signal });
   return traces.map(({ traceID, spanSet }): [string, ErrorOrigin[]] => [
     traceID,
     (spanSet?.spans ?? []).map((span) => ({

@@ -1,5 +1,4 @@
 import { useQuery } from "@tanstack/react-query";
-import type { RangeQueryResponse } from "../../../api/queryApi";
 import { inEnvironment } from "../environment";
 import { chartStepSeconds, rangeBounds } from "../range";
 import { queryMetrics } from "./rangeLimit";
@@ -13,7 +12,7 @@ export function useSeries(query: string, { range, tenant, search }: Pick<SearchS
     queryFn: async ({ signal }) => {
       const now = Date.now() / 1000;
       const steps = { ...rangeBounds(range), step: chartStepSeconds(range) };
-      const result = await queryMetrics<RangeQueryResponse>("query_range", { q, ...steps }, tenant, signal);
+      const result = await queryMetrics("metrics/query_range", { q, ...steps }, tenant, signal);
       return { ...result, series: result.series ?? [], steps, now };
     },
     placeholderData: (previous) => previous,
