@@ -81,11 +81,11 @@ test("parameters go into the path, the query string or a form", async () => {
 
 test("the type check rejects what the OpenAPI document does not have", async () => {
   session.addTraceToken("reader");
-  const misspelt = { q: "{ }", limt: 1 };
+  const withUnknown = { q: "{ }", maxTraces: 1 };
   // @ts-expect-error: unknown path
   await queryApi("searches", {});
   // @ts-expect-error: unknown parameter
-  await queryApi("search", misspelt);
+  await queryApi("search", withUnknown);
   // @ts-expect-error: parameter of a wrong type
   await queryApi("search", { limit: "many" });
   // @ts-expect-error: missing parameter

@@ -43,8 +43,8 @@ export type RequestOptions = {
   body?: unknown;
   /** Posts the parameters as a form, for values that may be too long for a URL. */
   asForm?: boolean;
-  method?: "DELETE";
-  signal?: AbortSignal;
+  method?: "GET" | "DELETE";
+  signal?: AbortSignal | null;
 };
 
 /** Returns the headers with the user's token for the query API, and with the tenant. */
@@ -61,14 +61,14 @@ export async function queryApi<Path extends ApiPath, Params extends ParamsOf<Pat
   path: Path,
   params: KnownParams<Path, Params>,
   tenant?: string,
-  { accept = "application/json", body, asForm, method, signal }: RequestOptions = {},
+  { accept = "application/json", body, asForm, method = "GET", signal = null }: RequestOptions = {},
 ): Promise<ResponseOf<`/api/${Path}`> & ResponseMetadata> {
   const query = new URLSearchParams();
   let url = `/api/${path}`;
   for (const [name, value] of Object.entries(params)) {
-    if (value === undefined) continue;
-    if (path.includes(`{${name}}`)) url = url.replace(`{${name}}`, encodeURIComponent(String(value)));
-    else query.set(name, String(value));
+    const placeholder = `{${name}}`;
+    if (url.includes(placeholder)) url = url.replace(placeholder, encodeURIComponent(`${value}`));
+    else if (value !== undefined) query.set(name, `${value}`);
   }
   const token = session.traceToken();
   const headers: Record<string, string> = { accept, ...authHeaders(tenant) };
@@ -78,8 +78,8 @@ export async function queryApi<Path extends ApiPath, Params extends ParamsOf<Pat
     headers,
     // Prevents the browser's own password prompt when the server rejects the request.
     credentials: "omit",
-    ...(signal && { signal }),
-    ...(method && { method }),
+    signal,
+    method,
     ...(asForm && { method: "POST", body: query }),
     ...(body !== undefined && { method: "POST", body: isMessage ? (body as BodyInit) : JSON.stringify(body) }),
   }).catch((error: unknown) => {

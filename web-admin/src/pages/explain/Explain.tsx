@@ -150,12 +150,12 @@ function RestoreTraceButton({ id, tenant }: Omit<Props, "decision">) {
 }
 
 function TraceSummary({ trace }: { trace: NonNullable<SamplingDecision["trace"]> }) {
-  const { startTimeUnixNano, durationMs, spanCount, errorCount = 0 } = trace;
+  const { startTimeUnixNano, durationMs, spanCount, errorCount } = trace;
   const zone = useTimeZone();
   return (
     <KeyValueList
       of={[
-        ["Start", formatMomentInZone(Number(startTimeUnixNano ?? 0) / 1e9, zone)],
+        ["Start", formatMomentInZone(Number(startTimeUnixNano) / 1e9, zone)],
         ["Duration", formatMillis(durationMs)],
         ["Spans", formatCount(spanCount)],
         ["Errors", errorCount ? <StatusBadge tone="bad">{formatCount(errorCount)}</StatusBadge> : 0],

@@ -48,7 +48,7 @@ export function AnomaliesSection({ tenant }: { tenant: string }) {
     refetchInterval: 30_000,
     retry: false,
   });
-  if (!data?.anomalies?.length) return null;
+  if (!data?.anomalies.length) return null;
   return (
     <Section title="Anomalies">
       <SimpleTable

@@ -58,7 +58,7 @@ export function describeCostEstimate(error: Pick<ConnectError, "code" | "rawMess
 }
 
 /** Describes what the last of the tested policies does. A form puts its own policy there. */
-export function describeLastPolicy({ policies = [] }: BacktestResult): string {
+export function describeLastPolicy({ policies }: BacktestResult): string {
   const { kept = 0, dropped = 0, would } = policies.at(-1) ?? {};
   if (would !== undefined)
     return `In shadow mode, this policy keeps and drops nothing. It would decide on ${pluralize(would, "trace")}.`;
@@ -84,7 +84,7 @@ export function describeErrorTraces({ errors: { traces, kept } }: BacktestResult
 type RootOperationCount = { name: string; traces: number };
 
 /** Returns the root operations of which no trace would be kept, most frequent first. */
-export const fullyDroppedOperations = ({ kinds = [] }: BacktestResult): RootOperationCount[] =>
+export const fullyDroppedOperations = ({ kinds }: BacktestResult): RootOperationCount[] =>
   kinds
     .filter(({ kept }) => kept === 0)
     .map(({ rootServiceName, rootTraceName, traces }) => ({
@@ -93,7 +93,7 @@ export const fullyDroppedOperations = ({ kinds = [] }: BacktestResult): RootOper
     }));
 
 /** Returns the caveats for a backtest's figures. */
-export const backtestCaveats = ({ share, kinds = [] }: BacktestResult): string[] => [
+export const backtestCaveats = ({ share, kinds }: BacktestResult): string[] => [
   "Monthly figures are extrapolated from this time range.",
   ...(share < 1
     ? [`${formatPercent(share)} of the traces were analysed and the results scaled up. A short incident may be missed.`]

@@ -96,7 +96,7 @@ type DetailsProps = {
 };
 
 function ServiceDetails({ service, report, search, spans }: DetailsProps) {
-  const { errorGroups = [], models = [] } = report;
+  const { errorGroups, models } = report;
   const versions = useVersions(report, service, search);
   const id = nodeId(serviceNode(service));
   const incidents = useTopIncidents(search, { service: serviceNode(service) });

@@ -50,7 +50,7 @@ export function ServicesPage() {
 }
 
 function ServiceList({ report }: { report: ServiceReport }) {
-  const { services, models = [] } = report;
+  const { services, models } = report;
   const search = route.useSearch();
   const silenceStart = useSilenceStart(report, search);
   const hasSilenceNotice = silenceStart !== undefined;

@@ -9,7 +9,7 @@ export const MIN_STEP = 60;
 type LoadReport = (start: number, end: number) => Promise<ServiceReport>;
 
 /** Returns the start of the first step with `version`, in a report without the period before. */
-function firstStep({ start, stepSeconds, versions = [], services }: ServiceReport, version: string) {
+function firstStep({ start, stepSeconds, versions, services }: ServiceReport, version: string) {
   const entry = versions.find((it) => it.version === version);
   if (!entry || entry.firstSeen !== undefined) return entry?.firstSeen;
 

@@ -31,7 +31,7 @@ export function IngestChart({ tenant }: { tenant: string }) {
     refetchInterval: revisionTime === undefined && 30_000,
     retry: false,
   });
-  const today = useDailySamplingStats(tenant).data?.days?.find(({ start }) => start + DAY > Date.now() / 1000);
+  const today = useDailySamplingStats(tenant).data?.days.find(({ start }) => start + DAY > Date.now() / 1000);
   const { times, lines, sum } = useMemo(() => {
     const samples = data?.series?.[0]?.samples ?? [];
     const values = samples.map(({ value }) => Number(value ?? 0));

@@ -1,8 +1,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import type { ComponentProps } from "react";
-import { QueryApiError, queryApi } from "../../api/queryApi";
+import { QueryApiError, queryApi, type ResponseMetadata } from "../../api/queryApi";
 import { useTrace } from "../../api/trace";
+import type { Schemas } from "../../api/types";
 import { pluralize } from "../../format/quantity";
 import { capitalize } from "../../format/text";
 import { formatDuration, formatMillis } from "../../format/time";
@@ -28,11 +29,12 @@ export function CompareTracesPage() {
     refetch,
   } = useQuery({
     queryKey: ["diff", trace, other, tenant],
-    queryFn: async () => {
+    queryFn: () => {
       const body = { base: { traceId: other }, compare: { traceId: trace }, format: "trace-summary-v0-composed" };
-      const diff = await queryApi("v2/traces/diff", {}, tenant, { body });
-      if (!("summary" in diff)) throw new Error("The response has no summary.");
-      return diff;
+      // The format selects one of the documents that the endpoint can return.
+      return queryApi("v2/traces/diff", {}, tenant, { body }) as Promise<
+        Schemas["SummaryWithPatch"] & ResponseMetadata
+      >;
     },
     staleTime: Number.POSITIVE_INFINITY,
   });
