@@ -57,7 +57,7 @@ export function ExplainDecisionPage() {
         <SectionList>
           <DecisionSummary decision={decision} id={id} tenant={tenant} />
           {decision.trace && <TraceSummary trace={decision.trace} />}
-          {decision.policies && decision.policies.length > 0 && (
+          {decision.policies.length > 0 && (
             <Section title="How the current policies treat similar traces">
               <PolicyEffectTable of={decision.policies} by={decision.policy?.id} tenant={tenant} />
             </Section>
@@ -150,12 +150,12 @@ function RestoreTraceButton({ id, tenant }: Omit<Props, "decision">) {
 }
 
 function TraceSummary({ trace }: { trace: NonNullable<SamplingDecision["trace"]> }) {
-  const { startTimeUnixNano, durationMs, spanCount, errorCount = 0 } = trace;
+  const { startTimeUnixNano, durationMs, spanCount, errorCount } = trace;
   const zone = useTimeZone();
   return (
     <KeyValueList
       of={[
-        ["Start", formatMomentInZone(Number(startTimeUnixNano ?? 0) / 1e9, zone)],
+        ["Start", formatMomentInZone(Number(startTimeUnixNano) / 1e9, zone)],
         ["Duration", formatMillis(durationMs)],
         ["Spans", formatCount(spanCount)],
         ["Errors", errorCount ? <StatusBadge tone="bad">{formatCount(errorCount)}</StatusBadge> : 0],

@@ -1,8 +1,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import type { ComponentProps } from "react";
-import { QueryApiError, queryApi } from "../../api/queryApi";
+import { QueryApiError, queryApi, type ResponseMetadata } from "../../api/queryApi";
 import { useTrace } from "../../api/trace";
+import type { Schemas } from "../../api/types";
 import { pluralize } from "../../format/quantity";
 import { capitalize } from "../../format/text";
 import { formatDuration, formatMillis } from "../../format/time";
@@ -13,13 +14,7 @@ import page from "../../ui/Page.module.css";
 import { TraceNotFound } from "../explain/TraceNotFound";
 import css from "./Compare.module.css";
 import { TenantPicker, TenantSwitcher } from "./TenantPicker";
-import {
-  type ComparedTrace,
-  describeDiffSummary,
-  listSpanDiffs,
-  type SpanDiff,
-  type TraceDiffResponse,
-} from "./traceDiff";
+import { type ComparedTrace, describeDiffSummary, listSpanDiffs, type SpanDiff } from "./traceDiff";
 
 /** Compares a trace with a baseline trace, and shows the spans that were added, removed or changed. */
 export function CompareTracesPage() {
@@ -36,7 +31,10 @@ export function CompareTracesPage() {
     queryKey: ["diff", trace, other, tenant],
     queryFn: () => {
       const body = { base: { traceId: other }, compare: { traceId: trace }, format: "trace-summary-v0-composed" };
-      return queryApi<TraceDiffResponse>("v2/traces/diff", {}, tenant, { body });
+      // The format selects one of the documents that the endpoint can return.
+      return queryApi("v2/traces/diff", {}, tenant, { body }) as Promise<
+        Schemas["SummaryWithPatch"] & ResponseMetadata
+      >;
     },
     staleTime: Number.POSITIVE_INFINITY,
   });
