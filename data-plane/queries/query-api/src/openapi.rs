@@ -46,6 +46,7 @@ fn operation(endpoint: &Endpoint, method: &Method, schemas: &mut SchemaGenerator
     let content = match endpoint.response {
         ResponseBody::Text => json!({ "text/plain": {} }),
         ResponseBody::Html => json!({ "text/html": {} }),
+        ResponseBody::OpenMetrics => json!({ "application/openmetrics-text": {} }),
         ResponseBody::Json(schema) => json!({ "application/json": { "schema": schema(schemas) } }),
         ResponseBody::QueryResult => {
             json!({ "application/json": { "schema": result_schema(endpoint)(schemas) } })

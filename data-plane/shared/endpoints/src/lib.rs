@@ -33,6 +33,7 @@ pub type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 pub enum ResponseBody {
     Text,
     Html,
+    OpenMetrics,
     Json(SchemaFn),
     /// The JSON result of a query. Its type belongs to a higher layer, so the signature of the handler states it.
     QueryResult,

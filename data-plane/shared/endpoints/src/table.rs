@@ -184,7 +184,7 @@ endpoints! {
     /// Responds with status 503 and the reason if the process should get no traffic.
     READY = page("/ready", Public, "ready");
     /// Returns the metrics of the process.
-    METRICS = page("/metrics", READS_CONTROL, "metrics");
+    METRICS = page("/metrics", READS_CONTROL, "metrics").with_open_metrics();
     /// Returns the metrics for cost attribution.
     USAGE_METRICS = page("/usage_metrics", READS_CONTROL, "usage_metrics").with_parameters(&[USAGE_SCOPE]);
     /// Shows the version, roles, endpoints, configuration and limits.
@@ -356,6 +356,11 @@ impl Endpoint {
 
     const fn with_html(mut self) -> Self {
         self.response = ResponseBody::Html;
+        self
+    }
+
+    const fn with_open_metrics(mut self) -> Self {
+        self.response = ResponseBody::OpenMetrics;
         self
     }
 
