@@ -49,6 +49,9 @@ impl ProposedChange<'_> {
 
         for event in self.events {
             warnings.extend(self.describe_event(event));
+            if let Event::Ledger(ledger::Event::TermsSet { tenant, from, .. }) = event {
+                warnings.extend(self.postponed_terms(tenant, *from));
+            }
         }
         warnings.extend(self.stopped_tokens(shared.clock.now()));
         warnings.extend(self.discarded_invoices());
@@ -146,6 +149,21 @@ impl ProposedChange<'_> {
         } else {
             None
         }
+    }
+
+    /// Warns if the terms of the month `from` start later, and no earlier terms fill the gap.
+    fn postponed_terms(&self, tenant: &TenantId, from: BillingPeriod) -> Option<String> {
+        let (_, old) = self.before.ledger.tenant_ledger(tenant).terms(from)?;
+        let book = self.after.ledger.tenant_ledger(tenant);
+        let (_, new) = book.terms(from)?;
+
+        let end = |terms: &BillingTerms| terms.until.unwrap_or(UnixNano::MAX);
+        let earlier = book.terms.range(..from).next_back();
+        let earlier_end = earlier.map_or(UnixNano::MIN, |(_, terms)| end(terms));
+        let gap_start = old.since.unwrap_or_else(|| from.start()).max(earlier_end);
+        let gap_end = new.since?.min(end(old));
+        (gap_start < gap_end)
+            .then(|| format!("The usage of {tenant} is no longer billed before its terms begin."))
     }
 
     /// Returns the tenants whose terms use `card` on the day `from` or later.

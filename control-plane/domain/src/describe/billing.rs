@@ -36,11 +36,12 @@ pub(crate) fn describe_terms(
     terms: &BillingTerms,
 ) -> String {
     let (card, tax) = (&terms.card, describe_tax(terms.tax_ppm));
+    let start = terms.since.map_or_else(|| from.to_string(), format_time);
     match terms.until.map(format_time) {
         Some(end) => format!(
-            "Billing of {tenant} ends on {end}; its terms starting {from} use rate card {card}{tax}"
+            "Billing of {tenant} ends on {end}; its terms starting {start} use rate card {card}{tax}"
         ),
-        None => format!("{tenant} is billed with rate card {card} starting {from}{tax}"),
+        None => format!("{tenant} is billed with rate card {card} starting {start}{tax}"),
     }
 }
 

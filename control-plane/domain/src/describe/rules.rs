@@ -32,7 +32,9 @@ impl Display for Event {
             }
             RuleChange::Changed(rule) => {
                 let title = title(rule.rule_type, &rule.name);
-                write!(f, "{title} is changed: {}", describe_definition(rule))
+                let definition = describe_definition(rule);
+                let ownership = describe_ownership(&self.layer, rule);
+                write!(f, "{title} is changed: {definition}{ownership}")
             }
             RuleChange::Deleted { rule_type, name } => {
                 write!(f, "{} is deleted", title(*rule_type, name))
@@ -67,6 +69,17 @@ impl Display for Event {
             ),
             RuleChange::Cleared => write!(f, "The rules and exemptions of {owner} are deleted"),
         }
+    }
+}
+
+/// Says who owns a tenant's attribute rule after a change, which may have changed nothing else.
+fn describe_ownership(layer: &OverrideLayer, rule: &WrittenRule) -> &'static str {
+    if rule.rule_type != RuleType::Attribute || layer.tenant().is_none() {
+        ""
+    } else if rule.set_by_lead {
+        " The rule is a team lead's, so a lead can change or delete it."
+    } else {
+        " The rule is an operator's, so a team lead cannot change or delete it."
     }
 }
 

@@ -136,6 +136,32 @@ async fn other_terms_change_the_prices_or_end_the_billing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn terms_that_start_later_leave_usage_unbilled_unless_earlier_terms_apply() {
+    let server = start_with_shop().await;
+    server
+        .ctl("billing create-rate-card standard --currency EUR --from 2023-11 --minimum 5.00")
+        .await;
+    let set = "billing set-terms shop --card standard --from 2023-12 --since";
+    server.ctl(&format!("{set} 2023-12-05")).await;
+
+    let later = format!("{set} 2023-12-08");
+    let preview = server.ctl(&format!("{later} --dry-run")).await;
+    let sentence = "shop is billed with rate card standard starting 2023-12-08 at 00:00 UTC";
+    assert!(preview.contains(sentence), "{preview}");
+    assert_eq!(
+        warnings(&server, &later).await,
+        ["The usage of shop is no longer billed before its terms begin."]
+    );
+    assert_eq!(warnings(&server, &format!("{set} 2023-12-02")).await, NONE);
+
+    server
+        .ctl("billing set-terms shop --card standard --from 2023-11")
+        .await;
+    assert_eq!(warnings(&server, &later).await, NONE);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_narrower_attribute_rule_unmasks_values() {
     let server = start_with_shop().await;
     let set = "attribute-rules set shop --name secrets --action mask";
