@@ -65,8 +65,14 @@ pub(super) async fn run(
         return emit(&show::format_response(&message, format)?);
     }
     let done: wire::UndoChangeResponse = message.transcode_to()?;
-    let revision = done.outcome.unwrap_or_default().revision;
-    emit(&format!("Saved as revision {revision}.\n"))
+    let outcome = done.outcome.clone().unwrap_or_default();
+    let status = done.undo.as_ref().map(wire::Undoability::status);
+
+    // Someone else may have undone the change since the preview.
+    if status == Some(wire::UndoStatus::Undone) && outcome.sentences.is_empty() {
+        return emit(&format_preview(&done));
+    }
+    emit(&format!("Saved as revision {}.\n", outcome.revision))
 }
 
 async fn send(

@@ -43,6 +43,10 @@ impl Obstacle {
         reason: "The history no longer has the value from before this change.",
         remedy: "Set the value again.",
     };
+    const NO_EFFECT: Self = Self {
+        reason: "The reverse change would leave the settings as they are.",
+        remedy: "Change the settings directly, or ask an operator to do so.",
+    };
     const NEW_TENANT: Self = Self {
         reason: "Deleting the tenant would destroy its traces, and its ID could never be used again.",
         remedy: "Suspend the tenant, or delete it with a grace period.",

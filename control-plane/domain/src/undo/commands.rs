@@ -28,7 +28,8 @@ pub(crate) fn decide(
     context: &CommandContext,
 ) -> DecideResult<Event> {
     match undo.reversal.status(state) {
-        Status::Possible | Status::Undone => {}
+        Status::Possible => {}
+        Status::Undone => return Ok(Vec::new()),
         Status::Impossible(obstacle) => return Err(UndoError::Impossible(obstacle).into()),
         Status::Conflicts(_) => {
             let later = String::new();
@@ -41,6 +42,9 @@ pub(crate) fn decide(
     for step in undo.reversal.pending_steps(state) {
         let lost = UndoError::Impossible(Obstacle::PREVIOUS_VALUE_LOST);
         let previous = step.previous.as_ref().ok_or(lost)?;
+        if undo.by_lead {
+            check_rule_unprotected(&next, &step.setting)?;
+        }
 
         for command in commands(&next, undo, &step.setting, previous) {
             let mut decided = decide_reverse(&next, &command, context)?;
@@ -53,7 +57,23 @@ pub(crate) fn decide(
             events.extend(decided);
         }
     }
+
+    if events.is_empty() {
+        return Err(UndoError::Impossible(Obstacle::NO_EFFECT).into());
+    }
     Ok(events)
+}
+
+/// Fails if `setting` is an operator's rule. The ordinary command would accept a team lead's
+/// unchanged definition, but not give the rule back to the lead.
+fn check_rule_unprotected(state: &State, setting: &Setting) -> Result<(), CommandError> {
+    if let Setting::Rule(_, _, name) = setting
+        && let Value::Rule { set_by_lead, .. } = setting.read(state)
+        && !set_by_lead
+    {
+        return Err(RuleCommandError::Protected(name.clone()).into());
+    }
+    Ok(())
 }
 
 /// Decides an ordinary command. An exemption outlives its rule, so it can also be restored without it.

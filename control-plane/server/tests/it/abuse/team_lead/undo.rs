@@ -87,6 +87,36 @@ async fn a_lead_cannot_unmask_an_operators_rule_and_keeps_a_restored_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_an_operator_undoes_a_change_of_a_rules_owner() {
+    let (node, lead) = start_with_lead().await;
+    let cards = r#"{"name":"card","action":"mask","detect":"card"}"#;
+    change(&node, &lead, &set_rules(&[cards])).await;
+    let same = wire::UpdateAttributeRuleRequest {
+        change: None,
+        scope: set_rules(&[]).scope,
+        definition: cards.into(),
+    };
+    let takeover = change(&node, &node.admin, &same).await;
+
+    assert_rejected(&node, &lead, &takeover, "RULE_PROTECTED").await;
+    let previewed = call(&node, &lead, &preview(&takeover)).await;
+    assert_eq!(previewed.reason, "RULE_PROTECTED");
+    let handback = change(&node, &node.admin, &takeover).await;
+    assert_rejected(&node, &lead, &handback, "UNDO_IMPOSSIBLE").await;
+
+    let request = wire::ListHistoryRequest {
+        tenant: "mine".into(),
+        ..wire::ListHistoryRequest::default()
+    };
+    let history: wire::ListHistoryResponse = call(&node, &lead, &request).await.read();
+    for (index, owner) in ["is a team lead's", "is an operator's"].iter().enumerate() {
+        let sentence = &history.entries[index].sentences[0];
+        assert!(sentence.contains(*owner), "{sentence}");
+    }
+    node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lead_sees_who_ended_a_token_but_nothing_of_another_tenant_with_its_name() {
     let (node, lead) = start_with_lead().await;
     node.token("sender", &policy(&["traces:write"], "mine"))
