@@ -60,6 +60,7 @@ const DATA_FILES: &[&str] = &[
     "data-plane/queries/rules/src/state_file.rs",
     "data-plane/shared/follower/src/disk.rs",
     "data-plane/shared/lifecycle/src/local.rs",
+    "data-plane/storage/query-log-store/src/unstored.rs",
     "data-plane/storage/store-reader/src/files.rs",
     "data-plane/storage/store/src/ranged/disk.rs",
 ];
