@@ -143,14 +143,15 @@ fn a_short_value_is_matched_although_long_ones_have_spent_the_budget() {
 
 #[test]
 fn a_single_match_is_interrupted_when_it_exceeds_the_budget() {
-    let slow = json!([{ "exclude": { "match_type": "regex", "attributes": [{ "key": "name", "value": "[01]*1[01]{900}[^01]" }] } }]);
-    // Neither name matches, so a match that runs to its end counts the span.
-    for (length, counted) in [(1000, 1.0), (400_000, 0.0)] {
+    let slow = json!([{ "exclude": { "match_type": "regex", "attributes": [{ "key": "span.x", "value": "[01]*1[01]{900}[^01]" }] } }]);
+    // Neither value matches, so a match that runs to its end counts the span.
+    for (length, counted) in [(1000, 1.0), (200_000, 0.0)] {
         let mut world = World::new(&[
             "processors=span-metrics-count",
             &format!("spans.filter_policies={slow}"),
         ]);
-        world.send(json!({}), [recent_span(&"1".repeat(length), Json::Null)]);
+        let span = recent_span("long", json!({ "x": "1".repeat(length) }));
+        world.send(json!({}), [span]);
         assert_eq!(world.sum("calls_total"), counted, "{length}");
     }
 }
