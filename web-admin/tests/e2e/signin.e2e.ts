@@ -84,6 +84,11 @@ for (const tenant of [undefined, "shop"])
     }
     await expect(page.getByRole("table", { name: "Services" }).getByRole("row", { name: /^shop/ })).toBeVisible();
 
+    await test.step("the new token also shows the alerts", async () => {
+      await page.goto(`${takt.console}alerts${tenant ? `?tenant=${tenant}` : ""}`);
+      await expect(page.getByText(/No alerts are firing|Takt does not evaluate alerting rules/)).toBeVisible();
+    });
+
     await test.step("the admin is still signed in", async () => {
       await page.getByText("Administration", { exact: true }).click();
       await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Access" }).click();

@@ -23,7 +23,7 @@ const RETRIES = { retry: 4, retryDelay: 500 };
 
 /** What a second token can be needed for, and the access policy that allows it. */
 const purposes = {
-  view: { policy: TRACE_READERS, allows: "reading the traces of all tenants", closeLabel: "Show traces" },
+  view: { policy: TRACE_READERS, allows: "reading the traces and alerts of all tenants", closeLabel: "Show traces" },
   restore: {
     policy: TRACE_RESTORERS,
     allows: "reading, restoring and sending the traces of all tenants",

@@ -6,7 +6,7 @@ export type ProposedPolicy = { name: string; displayName: string; scopes: string
 export const TRACE_READERS: ProposedPolicy = {
   name: "trace-readers",
   displayName: "Trace readers",
-  scopes: ["traces:read"],
+  scopes: ["traces:read", "rules:read"],
   tenant: "*",
 };
 
