@@ -51,17 +51,26 @@ impl QueryLogStore {
     ) -> Result<(), Error> {
         let generation = self.store.read_generation(tenant).await?;
         self.collect_tenant_entries(tenant).await?;
-
-        // The other tenants' copies come first, because a retry finds them by the unmasked entry.
-        let shared = self.find_shared_entries(tenant, erasure).await?;
-        if !shared.is_empty() {
-            let copies = Selection::Copies(Arc::new(shared));
-            self.erase_selection(&copies, erasure).await?;
-        }
+        self.mask_shared_entries(tenant, erasure).await?;
 
         let stamps = Stamps::new(BTreeMap::from([(tenant.clone(), generation)]));
         self.erase_selection(&Selection::Tenant(tenant.clone(), stamps), erasure)
             .await
+    }
+
+    /// Masks all copies of the tenant's queries that name other tenants too. Call it before you
+    /// change the tenant's own log, because a retry finds the copies by the unmasked entry.
+    async fn mask_shared_entries(
+        &self,
+        tenant: &TenantId,
+        erasure: &Arc<Erasure>,
+    ) -> Result<(), Error> {
+        let shared = self.find_shared_entries(tenant, erasure).await?;
+        if shared.is_empty() {
+            return Ok(());
+        }
+        let copies = Selection::Copies(Arc::new(shared));
+        self.erase_selection(&copies, erasure).await
     }
 
     /// Finds the tenant's queries that name other tenants too, and that `erasure` changes.
@@ -193,12 +202,15 @@ impl QueryLogStore {
         self.replace_object(object, entries, object.suffix()).await
     }
 
-    /// Deletes a tenant's log.
+    /// Deletes a tenant's log, and masks the whole request in other tenants' copies of its entries.
     ///
     /// # Errors
-    /// When the store or a process is unreachable. A retry is safe.
+    /// When the store or a process is unreachable, or an object is unreadable. A retry is safe.
     pub async fn delete_queries(&self, tenant: &TenantId) -> Result<(), Error> {
         self.collect_tenant_entries(tenant).await?;
+        let everything = Arc::new(Erasure::everything());
+        self.mask_shared_entries(tenant, &everything).await?;
+
         let objects = self.list_all_objects_of(tenant).await?;
         self.delete_objects(&objects).await
     }

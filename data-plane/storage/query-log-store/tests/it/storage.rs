@@ -275,16 +275,22 @@ async fn a_process_that_misses_a_redaction_stores_who_read_but_not_what() {
 }
 
 #[tokio::test]
-async fn a_purge_deletes_only_the_log_of_its_tenant() {
+async fn a_purge_deletes_the_log_of_its_tenant_and_masks_the_copies_of_other_tenants() {
     let process = Process::new();
     process.read("shop", "sorted");
     process.log.flush().await.unwrap();
     process.sort().await;
-    process.read("shop|bank", "shared");
+    process.read("bank|cafe", "unrelated");
+    process.read("shop|bank", SECRET_QUERY);
 
     process.log.delete_queries(&tenant("shop")).await.unwrap();
-    assert!(!process.stored_text().await.contains("shop"));
-    assert_eq!(process.queries("bank").await, ["shared"]);
+    let stored = process.stored_text().await;
+    assert!(
+        !stored.contains("shop") && !stored.contains("secret"),
+        "{stored}"
+    );
+    assert_eq!(process.queries("bank").await, ["[masked]", "unrelated"]);
+    assert_eq!(process.entries("bank").await[0].caller, "token:ada");
 }
 
 #[tokio::test]
