@@ -183,9 +183,11 @@ pub(crate) fn installation_settings(settings: &Settings) -> Result<installation:
     let location = |of_client: takt_store::Settings, path: &PathBuf| -> Result<StoreLocation> {
         let (store, prefix) = takt_store::client(&of_client)?;
         let name = path.components().as_path().display().to_string();
+        let is_local = matches!(of_client.backend, Backend::Local { .. });
         Ok(StoreLocation {
             store,
             prefix,
+            directory: is_local.then(|| path.clone()),
             name,
         })
     };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
@@ -78,7 +79,11 @@ async fn another_installation_deletes_nothing_until_it_takes_the_store_over() {
 
     let output = take_over(&[]).unwrap();
     let old_backup = store.path().join("@control.backup.before-takeover-1");
-    assert!(old_backup.exists(), "{output}");
+    let mode = fs::metadata(&old_backup)
+        .expect(&output)
+        .permissions()
+        .mode();
+    assert_eq!(mode & 0o777, 0o600, "a backup has secrets");
     // After an admin change, the process checks the store without waiting for its next period.
     other.admin().create_tenant("new").await.unwrap();
     attention(&other, "another installation", false).await;

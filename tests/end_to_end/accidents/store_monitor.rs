@@ -50,6 +50,7 @@ async fn a_new_process_does_not_restore_the_log_of_a_running_owner_and_the_owner
     let blocks = StoreLocation {
         store: Arc::new(InMemory::new()),
         prefix: "blocks".into(),
+        directory: None,
         name: "blocks".to_owned(),
     };
     let summaries =

@@ -12,6 +12,7 @@ pub(super) fn location(name: &str) -> StoreLocation {
     StoreLocation {
         store: Arc::new(InMemory::new()),
         prefix: name.into(),
+        directory: None,
         name: name.to_owned(),
     }
 }

@@ -3,7 +3,6 @@
 mod freshness;
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
@@ -470,7 +469,7 @@ impl StoreOwnershipMonitor {
         let mut heartbeat = self.heartbeat.clone().unwrap_or_default();
         let is_missing = may_beat && heartbeat.backup.is_none();
         if is_missing || self.saved != Some(state.revision) && self.backup_due <= began {
-            let uploaded = backup::upload(log, Arc::clone(&location.store), path).await;
+            let uploaded = backup::save(log, location, path).await;
             uploaded.map_err(StoreOwnershipError::Backup)?;
             (self.saved, self.scanned) = (Some(state.revision), state.revision);
             self.backup_due = began + (settings.period * SLOW_PERIODS).max(began.elapsed() * 20);
@@ -640,6 +639,8 @@ fn recent_restore_warning(restore: LogRestoreRecord, now: UnixNano) -> Option<Pr
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use object_store::ObjectStoreExt as _;
     use prometheus_client::registry::Registry;
     use takt_domain::CommandId;

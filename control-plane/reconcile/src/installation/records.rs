@@ -1,5 +1,6 @@
 //! The small JSON objects that record who owns a block store, and which store a cluster uses.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct StoreLocation {
     pub store: Arc<dyn ObjectStore>,
     pub prefix: Path,
+    /// The root of `store`, if that is a local directory.
+    pub directory: Option<PathBuf>,
     /// The location's name in messages, in the form that an operator would write.
     pub name: String,
 }
@@ -156,7 +159,7 @@ impl StorageLayout {
         let pairs = blocks.iter().zip(cluster);
         let shared = pairs.take_while(|(one, other)| one == other).count();
         let rest = |path: &std::path::Path| {
-            let rest: std::path::PathBuf = path.iter().skip(shared).collect();
+            let rest: PathBuf = path.iter().skip(shared).collect();
             rest.display().to_string()
         };
         Self {

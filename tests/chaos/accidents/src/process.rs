@@ -45,6 +45,7 @@ impl ProcessSetup {
             blocks: StoreLocation {
                 store: Arc::clone(&self.objects),
                 prefix: self.prefix.into(),
+                directory: None,
                 name: self.prefix.to_owned(),
             },
             cluster: None,
