@@ -1,15 +1,13 @@
 //! `takt check-config`: validates a configuration file and the certificates and paths that it names.
 
-use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use takt_kit::{Problem, SystemClock};
+use takt_kit::SystemClock;
 
-use crate::certificates;
-use crate::config::{self, Backend, ProcessRole, Settings, TargetRoles};
+use crate::config::{self, TargetRoles};
 use crate::serve::preflight;
+use crate::{certificates, paths};
 
 /// Prints the warnings and the result. Call it inside the runtime.
 ///
@@ -29,7 +27,7 @@ pub(crate) fn run(path: Option<&Path>, target: Option<TargetRoles>) -> Result<()
     for problem in report
         .problems
         .into_iter()
-        .chain(check_paths(&config.settings))
+        .chain(paths::check(&config.settings))
     {
         match problem.is_critical {
             true => errors.push(format!("{}; {}", problem.summary, problem.detail)),
@@ -48,76 +46,14 @@ pub(crate) fn run(path: Option<&Path>, target: Option<TargetRoles>) -> Result<()
     Ok(())
 }
 
-/// What the server needs at a path.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Expected {
-    /// A file, which the server creates if it is missing.
-    File,
-    /// A directory, which the server creates if it is missing.
-    Directory,
-    ExistingDirectory,
-}
-
-/// Checks the paths at which the server keeps its data, without creating anything.
-fn check_paths(settings: &Settings) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    let mut check = |field: &str, path: &Path, expected: Expected| {
-        problems.extend(check_path(field, path, expected));
-    };
-
-    check("journal.dir", &settings.journal.dir, Expected::Directory);
-    if settings.target.has(ProcessRole::ControlPlane) {
-        check(
-            "control.dir",
-            &settings.control.log.dir,
-            Expected::Directory,
-        );
-        let token_file = &settings.control.admin_token_file;
-        check("control.auth.admin_token_file", token_file, Expected::File);
-    }
-    if let Backend::Local { path } = &settings.storage.backend {
-        let expected = match settings.storage.read_only {
-            true => Expected::ExistingDirectory,
-            false => Expected::Directory,
-        };
-        check("storage.local.path", path, expected);
-    }
-    problems
-}
-
-fn check_path(field: &str, path: &Path, expected: Expected) -> Option<Problem> {
-    let summary = |reason: &str| format!("cannot use `{}` (`{field}`): {reason}", path.display());
-    let reason = match fs::metadata(path) {
-        Ok(found) => match (found.is_dir(), expected == Expected::File) {
-            (true, true) => "it is a directory",
-            (false, false) => "it is not a directory",
-            _ => return None,
-        },
-        Err(error) => match error.kind() {
-            ErrorKind::NotADirectory => "one of its parents is not a directory",
-            ErrorKind::NotFound if expected != Expected::ExistingDirectory => return None,
-            ErrorKind::NotFound => {
-                let detail = "with `storage.read_only`, Takt starts only if this directory exists";
-                return Some(Problem::warning(summary("it does not exist"), detail));
-            }
-            _ => {
-                let detail = "Takt starts only if the server's user has access to it";
-                return Some(Problem::warning(summary(&error.to_string()), detail));
-            }
-        },
-    };
-    let detail = "move what is in its place, or change that field or `data_dir`";
-    Some(Problem::critical(summary(reason), detail))
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
 
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
-    use super::{check_paths, run};
-    use crate::config;
+    use super::run;
+    use crate::{config, paths};
 
     #[test]
     fn a_file_in_the_place_of_a_directory_fails_the_check() {
@@ -135,6 +71,39 @@ mod tests {
     }
 
     #[test]
+    fn a_token_file_without_a_token_fails_the_check() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, token) = (dir.path().join("takt.yaml"), dir.path().join("token"));
+        let control = serde_json::json!({ "auth": { "admin_token_file": token } });
+        let yaml = serde_json::json!({ "data_dir": dir.path(), "control": control });
+        fs::write(&file, yaml.to_string()).unwrap();
+
+        for content in [b"junk".as_slice(), b"".as_slice(), b"\xff".as_slice()] {
+            fs::write(&token, content).unwrap();
+            let error = run(Some(&file), None).unwrap_err().to_string();
+            assert!(error.contains("does not contain a token"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_dangling_link_gives_the_check_and_the_server_the_same_single_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, link) = (dir.path().join("takt.yaml"), dir.path().join("data"));
+        let target = dir.path().join("disk");
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+        fs::write(&file, serde_json::json!({ "data_dir": link }).to_string()).unwrap();
+
+        let error = run(Some(&file), None).unwrap_err().to_string();
+        assert_eq!(error.matches("is a symbolic link").count(), 1, "{error}");
+        let config = config::load(Some(&file), None).unwrap();
+        let at_startup = paths::ensure_usable(&config.settings).unwrap_err();
+        assert_eq!(at_startup.to_string(), error);
+
+        fs::create_dir(&target).unwrap();
+        run(Some(&file), None).unwrap();
+    }
+
+    #[test]
     fn a_missing_directory_is_a_warning_only_for_a_read_only_store() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("takt.yaml");
@@ -145,7 +114,7 @@ mod tests {
 
             run(Some(&file), None).unwrap();
             let config = config::load(Some(&file), None).unwrap();
-            assert_eq!(check_paths(&config.settings).len(), warnings);
+            assert_eq!(paths::check(&config.settings).len(), warnings);
         }
     }
 

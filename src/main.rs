@@ -21,6 +21,7 @@ mod help;
 mod input;
 mod location;
 mod migrate;
+mod paths;
 mod query;
 mod sampling;
 mod send;

@@ -76,7 +76,7 @@ use tonic::transport::Channel;
 
 use crate::config::{Config, LogFormat, ProcessRole, Settings};
 use crate::signals::{ReloadSignals, ShutdownSignals};
-use crate::telemetry;
+use crate::{paths, telemetry};
 use open_files::ConnectionLimits;
 use peer_http::OtherProcesses;
 use shutdown::ShutdownStages;
@@ -88,6 +88,7 @@ use shutdown::ShutdownStages;
 pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let settings = &config.settings;
     preflight::check(settings)?;
+    paths::ensure_usable(settings)?;
     let mut signals = ShutdownSignals::install(reload)?;
     let telemetry = telemetry::start(&settings.telemetry)?;
     open_files::raise_limit();

@@ -11,15 +11,14 @@ use std::time::Duration;
 use takt_gateway::AuthMode;
 use takt_journal::{Fsync, LocalJournals};
 use takt_kit::SystemClock;
-use takt_policy::secret::TokenSecret;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::CheckResult;
-use crate::certificates;
 use crate::config::{Backend, Config, ProcessRole, Settings, resident_bytes};
 use crate::serve::open_files::{self, ConnectionLimits};
 use crate::serve::preflight;
+use crate::{certificates, paths};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sync duration above which a disk counts as slow. Every acknowledgement waits for a sync.
@@ -74,16 +73,8 @@ pub(super) fn check_configuration(config: &Config) -> Vec<CheckResult> {
 fn check_credential_files(config: &Config) -> Vec<CheckResult> {
     let report = certificates::check_files(config, &SystemClock);
     let problems = report.unreadable.into_iter().chain(report.problems);
-    let mut findings: Vec<_> = problems.map(CheckResult::from).collect();
-
-    let file = &config.settings.control.admin_token_file;
-    if fs::read_to_string(file).is_ok_and(|text| TokenSecret::parse(text.trim()).is_none()) {
-        findings.push(CheckResult::problem(
-            format!("`{}` contains no token", file.display()),
-            "copy the token file of the other processes to that path, or delete the file to generate a new token",
-        ));
-    }
-    findings
+    let token = paths::check_admin_token(&config.settings.control.admin_token_file);
+    problems.chain(token).map(CheckResult::from).collect()
 }
 
 /// Checks that the configured ports are free. Skips the check if the server is running, because the server uses them.

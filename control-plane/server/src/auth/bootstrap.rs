@@ -39,26 +39,34 @@ impl AdminToken {
     /// # Errors
     /// Fails if the file cannot be read or created or does not contain a token, or if no secret can be generated.
     pub fn open(path: &Path) -> Result<(Self, Option<TokenSecret>), AdminTokenError> {
-        let failed = |source| AdminTokenError::File {
+        if let Some(token) = Self::read(path)? {
+            return Ok((token, None));
+        }
+
+        let secret = generate_secret()?;
+        let created = create_private_file(path, |file| writeln!(file, "{}", secret.reveal()));
+        created.map_err(|source| AdminTokenError::File {
             path: path.to_owned(),
             source,
+        })?;
+        Ok((Self::from_secret(&secret), Some(secret)))
+    }
+
+    /// Reads the token from the file. Returns `None` if the file is missing.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or does not contain a token.
+    pub fn read(path: &Path) -> Result<Option<Self>, AdminTokenError> {
+        let path = path.to_owned();
+        let bytes = match std::fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(source) => return Err(AdminTokenError::File { path, source }),
         };
-        match std::fs::read_to_string(path) {
-            Ok(text) => {
-                let secret = TokenSecret::parse(text.trim());
-                let secret = secret.ok_or_else(|| AdminTokenError::NotASecret {
-                    path: path.to_owned(),
-                })?;
-                Ok((Self::from_secret(&secret), None))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let secret = generate_secret()?;
-                create_private_file(path, |file| writeln!(file, "{}", secret.reveal()))
-                    .map_err(failed)?;
-                Ok((Self::from_secret(&secret), Some(secret)))
-            }
-            Err(error) => Err(failed(error)),
-        }
+        let text = String::from_utf8_lossy(&bytes);
+        let secret = TokenSecret::parse(text.trim());
+        let secret = secret.ok_or(AdminTokenError::NotASecret { path })?;
+        Ok(Some(Self::from_secret(&secret)))
     }
 
     #[must_use]
