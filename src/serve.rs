@@ -87,8 +87,7 @@ use shutdown::ShutdownStages;
 /// Fails if the process cannot start, or if an essential component stops unexpectedly.
 pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     let settings = &config.settings;
-    preflight::check(settings)?;
-    paths::ensure_usable(settings)?;
+    check_before_start(settings)?;
     let mut signals = ShutdownSignals::install(reload)?;
     let telemetry = telemetry::start(&settings.telemetry)?;
     open_files::raise_limit();
@@ -168,6 +167,12 @@ pub(crate) async fn serve(config: Config, reload: ReloadSignals) -> Result<()> {
     storage.placement.close().await;
     telemetry.flush().await;
     outcome
+}
+
+/// Fails on the faults that `takt check-config` reports too, before anything is created.
+fn check_before_start(settings: &Settings) -> Result<()> {
+    preflight::check(settings)?;
+    paths::ensure_usable(settings)
 }
 
 /// Shared state from which the components of all roles are built.
