@@ -86,6 +86,7 @@ test.describe("an empty result says what was searched", () => {
       `${absent} with (dropped=true)`,
     ]),
     [`differences?${scope}&selection={}`, absent],
+    [`traces?${scope}`, `${absent} | rate()`],
     [`traces?${scope}`, `${absent} | rate() by (name)`],
     [`traces?${scope}`, `${absent} | compare({ })`],
   ];

@@ -13,7 +13,7 @@ import { ResultNotes } from "./Notes";
 import { queryForSeries, SeriesChart } from "./SeriesChart";
 import { SpanHeatMap } from "./SpanHeatMap";
 import type { SearchScope } from "./scope";
-import { groupLabels, seriesName, toHeatMapGrid } from "./series";
+import { groupLabels, matchedNoSpans, seriesName, toHeatMapGrid } from "./series";
 import { type SeriesResult, useSeries } from "./useSeries";
 
 const MAX_HEAT_MAPS = 12;
@@ -35,7 +35,7 @@ function RangeQueryResults({ scope, metric }: { scope: SearchScope; metric: stri
       <NarrowRangePrompt scope={scope} error={failureReason} />
       <ResultNotes notes={[data?.message]} />
       {data &&
-        (data.series.length === 0 ? (
+        (matchedNoSpans(metric, data.series) ? (
           <EmptyState>
             <NoSpansMatch searched={searchedByQuery(scope.search)} />
           </EmptyState>

@@ -26,6 +26,13 @@ export const describeStep = (metric: string, seconds: number) =>
     ? `per ${seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`}`
     : undefined;
 
+/** True if no span matched a metrics query. An ungrouped rate or count still has one series then, with only zeros. */
+export function matchedNoSpans(metric: string, series: TimeSeries[]): boolean {
+  const words = codeTokens(metric).map(({ text }) => text);
+  const isPlainCount = /^(?:rate|count_over_time)\(\)$/.test(words.join(""));
+  return series.every(({ samples = [] }) => isPlainCount && samples.every(({ value = 0 }) => value === 0));
+}
+
 export const isDurationField = (field: string | undefined) => DURATION_INTRINSICS.includes(field ?? "");
 
 /** Returns the end of each step that overlaps the time range. The server aligns steps to multiples of their length. */
