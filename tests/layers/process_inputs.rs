@@ -43,6 +43,7 @@ const DATA_FILES: &[&str] = &[
     "control-plane/log/src/disk_reserve.rs",
     "control-plane/log/src/store/disk.rs",
     "control-plane/log/src/store/reserved_file.rs",
+    "control-plane/reconcile/src/backup.rs",
     "control-plane/reconcile/src/generation.rs",
     "control-plane/reconcile/src/installation/local.rs",
     "data-plane/ingestion/journal/src/disk.rs",
