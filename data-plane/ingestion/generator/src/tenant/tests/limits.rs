@@ -143,9 +143,12 @@ fn a_short_value_is_matched_although_long_ones_have_spent_the_budget() {
 
 #[test]
 fn a_single_match_is_interrupted_when_it_exceeds_the_budget() {
-    let slow = json!([{ "exclude": { "match_type": "regex", "attributes": [{ "key": "span.x", "value": "[01]*1[01]{900}[^01]" }] } }]);
+    let branches = Vec::from_iter((890..900).map(|count| format!("[01]{{{count}}}[xy]")));
+    let pattern = format!("1(?:{})", branches.join("|"));
+    let slow = json!([{ "exclude": { "match_type": "regex", "attributes": [{ "key": "span.x", "value": pattern }] } }]);
+
     // Neither value matches, so a match that runs to its end counts the span.
-    for (length, counted) in [(1000, 1.0), (200_000, 0.0)] {
+    for (length, counted) in [(100, 1.0), (2000, 0.0)] {
         let mut world = World::new(&[
             "processors=span-metrics-count",
             &format!("spans.filter_policies={slow}"),
