@@ -47,7 +47,7 @@ async function mockRecord(page: Page, ageSeconds = 900) {
   await page.route(/\/prometheus\/api\/v1\/rules/, (route) => {
     const annotations = { summary: SUMMARY, incident_id: ID };
     const alert = { state: "firing", activeAt: new Date(1000 * start).toISOString(), labels: {}, annotations };
-    const rules = [{ name: "TaktIncident", alerts: incident.end ? [] : [alert] }];
+    const rules = [{ type: "alerting", name: "TaktIncident", alerts: incident.end ? [] : [alert] }];
     return route.fulfill({ json: { data: { groups: [{ name: "takt", rules }] } } });
   });
   return state;
