@@ -180,7 +180,7 @@ test("a policy is tried on what came before it is written", async ({ page, start
 test("counts that may be too low are marked", async ({ page, start }) => {
   const takt = await start(SOON);
   await keepErrors(takt);
-  const days = [{ start: Math.floor(Date.now() / 1000), traces: 8, kept: 1 }];
+  const days = [{ start: Math.floor(Date.now() / 1000), traces: 8, kept: 1, policies: [] }];
   await page.route(/api\/sampling\/days/, (route) => route.fulfill({ json: { days, missing: ["a sampler lags"] } }));
   await page.goto(`${takt.console}tenants/single-tenant/sampling`);
   await expect(page.getByText("The counts may be too low: a sampler lags.")).toBeVisible();
