@@ -318,7 +318,7 @@ impl QueryRecorder {
         self.0.state.lock().pending.all().cloned().collect()
     }
 
-    /// Adds the entries that an earlier run of this process has not stored.
+    /// Adds entries from disk that still wait for the object store.
     pub fn restore(&self, entries: Vec<QueryLogEntry>) {
         let mut state = self.0.state.lock();
         for entry in entries {

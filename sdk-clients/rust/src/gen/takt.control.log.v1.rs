@@ -1100,7 +1100,7 @@ pub struct Job {
     pub since: u64,
     #[prost(uint64, tag = "12")]
     pub version: u64,
-    /// What the last attempt that did not work said.
+    /// The error of the last failed attempt.
     #[prost(string, tag = "13")]
     pub error: ::prost::alloc::string::String,
     #[prost(oneof = "job::Standing", tags = "14, 15, 16, 17, 18")]
@@ -1815,7 +1815,7 @@ pub struct DatedPriceList {
     #[prost(message, optional, tag = "2")]
     pub list: ::core::option::Option<PriceList>,
 }
-/// What is kept of one tenant.
+/// The billing state of one tenant.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Book {
     #[prost(string, tag = "1")]
@@ -1851,7 +1851,7 @@ pub struct Book {
     pub reversed: ::prost::alloc::vec::Vec<ReversedEntry>,
     #[prost(uint64, tag = "15")]
     pub version: u64,
-    /// What of the usage has labels.
+    /// The part of the usage that has labels.
     #[prost(message, repeated, tag = "16")]
     pub attributed: ::prost::alloc::vec::Vec<AttributedUsage>,
     /// The usage without a time that occurred after prices began within its period.
@@ -1987,7 +1987,7 @@ pub struct Invoice {
     /// When it was paid, voided or written off.
     #[prost(fixed64, optional, tag = "7")]
     pub settled_at: ::core::option::Option<u64>,
-    /// Of the payment; or why it was voided or written off.
+    /// The reference of the payment, or the reason why the invoice was voided or written off.
     #[prost(string, tag = "8")]
     pub reference: ::prost::alloc::string::String,
     #[prost(uint64, tag = "9")]
@@ -2483,7 +2483,7 @@ pub struct NodeJoined {
     #[prost(message, optional, tag = "3")]
     pub profile: ::core::option::Option<NodeProfile>,
 }
-/// The same process says something else about itself.
+/// A running process has changed its description.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeUpdated {
     #[prost(string, tag = "1")]
@@ -4085,7 +4085,7 @@ pub struct PartitionRemoved {
     pub ring: i32,
     #[prost(uint32, tag = "2")]
     pub partition: u32,
-    /// Somebody decided to give up what was not flushed.
+    /// An operator has chosen to discard the spans that were not flushed.
     #[prost(bool, tag = "3")]
     pub abandoned: bool,
 }

@@ -1599,7 +1599,7 @@ type Job struct {
 	// When it came to stand as it does.
 	Since   uint64 `protobuf:"fixed64,11,opt,name=since,proto3" json:"since,omitempty"`
 	Version uint64 `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
-	// What the last attempt that did not work said.
+	// The error of the last failed attempt.
 	Error string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
 	// Types that are valid to be assigned to Standing:
 	//

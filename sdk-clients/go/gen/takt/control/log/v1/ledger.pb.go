@@ -3794,7 +3794,7 @@ func (x *DatedPriceList) GetList() *PriceList {
 	return nil
 }
 
-// What is kept of one tenant.
+// The billing state of one tenant.
 type Book struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -3815,7 +3815,7 @@ type Book struct {
 	Entries  []*Posting       `protobuf:"bytes,13,rep,name=entries,proto3" json:"entries,omitempty"`
 	Reversed []*ReversedEntry `protobuf:"bytes,14,rep,name=reversed,proto3" json:"reversed,omitempty"`
 	Version  uint64           `protobuf:"varint,15,opt,name=version,proto3" json:"version,omitempty"`
-	// What of the usage has labels.
+	// The part of the usage that has labels.
 	Attributed []*AttributedUsage `protobuf:"bytes,16,rep,name=attributed,proto3" json:"attributed,omitempty"`
 	// The usage without a time that occurred after prices began within its period.
 	Repriced []*RepricedUsage `protobuf:"bytes,17,rep,name=repriced,proto3" json:"repriced,omitempty"`
@@ -4595,7 +4595,7 @@ type Invoice struct {
 	FinalisedAt *uint64                `protobuf:"fixed64,6,opt,name=finalised_at,json=finalisedAt,proto3,oneof" json:"finalised_at,omitempty"`
 	// When it was paid, voided or written off.
 	SettledAt *uint64 `protobuf:"fixed64,7,opt,name=settled_at,json=settledAt,proto3,oneof" json:"settled_at,omitempty"`
-	// Of the payment; or why it was voided or written off.
+	// The reference of the payment, or the reason why the invoice was voided or written off.
 	Reference     string `protobuf:"bytes,8,opt,name=reference,proto3" json:"reference,omitempty"`
 	Version       uint64 `protobuf:"varint,9,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields

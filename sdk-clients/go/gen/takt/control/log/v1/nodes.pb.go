@@ -425,7 +425,7 @@ func (x *NodeJoined) GetProfile() *NodeProfile {
 	return nil
 }
 
-// The same process says something else about itself.
+// A running process has changed its description.
 type NodeUpdated struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`

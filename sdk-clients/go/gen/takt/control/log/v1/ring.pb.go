@@ -660,7 +660,7 @@ type PartitionRemoved struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Ring      RingPurpose            `protobuf:"varint,1,opt,name=ring,proto3,enum=takt.control.log.v1.RingPurpose" json:"ring,omitempty"`
 	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Somebody decided to give up what was not flushed.
+	// An operator has chosen to discard the spans that were not flushed.
 	Abandoned     bool `protobuf:"varint,3,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -818,7 +818,7 @@ export type Job = Message<"takt.control.log.v1.Job"> & {
   version: bigint;
 
   /**
-   * What the last attempt that did not work said.
+   * The error of the last failed attempt.
    *
    * @generated from field: string error = 13;
    */

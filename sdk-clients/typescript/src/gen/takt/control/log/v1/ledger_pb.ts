@@ -1692,7 +1692,7 @@ export const DatedPriceListSchema: GenMessage<DatedPriceList> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_ledger, 44);
 
 /**
- * What is kept of one tenant.
+ * The billing state of one tenant.
  *
  * @generated from message takt.control.log.v1.Book
  */
@@ -1779,7 +1779,7 @@ export type Book = Message<"takt.control.log.v1.Book"> & {
   version: bigint;
 
   /**
-   * What of the usage has labels.
+   * The part of the usage that has labels.
    *
    * @generated from field: repeated takt.control.log.v1.AttributedUsage attributed = 16;
    */
@@ -2143,7 +2143,7 @@ export type Invoice = Message<"takt.control.log.v1.Invoice"> & {
   settledAt?: bigint | undefined;
 
   /**
-   * Of the payment; or why it was voided or written off.
+   * The reference of the payment, or the reason why the invoice was voided or written off.
    *
    * @generated from field: string reference = 8;
    */

@@ -121,7 +121,7 @@ export const NodeJoinedSchema: GenMessage<NodeJoined> = /*@__PURE__*/
   messageDesc(file_takt_control_log_v1_nodes, 1);
 
 /**
- * The same process says something else about itself.
+ * A running process has changed its description.
  *
  * @generated from message takt.control.log.v1.NodeUpdated
  */

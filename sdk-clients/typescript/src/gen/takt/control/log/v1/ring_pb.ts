@@ -258,7 +258,7 @@ export type PartitionRemoved = Message<"takt.control.log.v1.PartitionRemoved"> &
   partition: number;
 
   /**
-   * Somebody decided to give up what was not flushed.
+   * An operator has chosen to discard the spans that were not flushed.
    *
    * @generated from field: bool abandoned = 3;
    */
