@@ -93,7 +93,7 @@ fn create_private_file(
     path: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
-    // An existing directory keeps its mode, because `control.admin_token_file` may be outside Takt's own.
+    // An existing directory keeps its mode, because `control.auth.admin_token_file` may be outside Takt's own.
     if let Some(parent) = path.parent()
         && !parent.as_os_str().is_empty()
         && !parent.exists()
